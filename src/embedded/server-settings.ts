@@ -368,7 +368,7 @@ export interface ServerSettings {
    */
   readonly explainTimeout?: number | string;
   /**
-   * Maximum number of client connections that have a database open.
+   * Maximum number of sessions in use, such as connections and running requests.
    * A full server refuses new clients, but still passes its readiness check. The leader also counts the writers that followers forward to it. If there are several databases, the last tenth is [reserved](security.md#fairness) for databases with few connections. Set the limit on open files several hundred higher.
    * Default: `20000`
    */

@@ -8,12 +8,7 @@ import type { Interruption, RunningStatement, SessionStatus } from './ports/sess
 import { RequestLoop } from './request-loop.ts';
 import { coreHandlers, type FeatureHandlers, type Handlers } from './requests/handlers.ts';
 import { ClientMemory } from './sessions/client-memory.ts';
-import {
-  ConnectionLimits,
-  type ConnectionUse,
-  type Place,
-  type Resource,
-} from './sessions/connection-limits.ts';
+import { ConnectionLimits, type ConnectionUse, type Place } from './sessions/connection-limits.ts';
 import { EngineInUse } from './sessions/engine-in-use.ts';
 import { RequestTrace } from './sessions/request-trace.ts';
 import type { Session } from './sessions/session.ts';
@@ -51,7 +46,7 @@ export class Gateway implements LeadershipListener {
   readonly #sessions = new Set<Session>();
   /** The request loop of each connected client, keyed by connection id. */
   readonly #loops = new Map<number, RequestLoop>();
-  /** The places of the sessions that have opened a database or are relayed. */
+  /** The places of the remote sessions that have opened a database or are relayed. */
   readonly #places = new Map<Session, Place>();
   readonly #handlers: Partial<Handlers>;
   readonly #trace: Trace;
@@ -186,26 +181,24 @@ export class Gateway implements LeadershipListener {
   #admit(session: Session, use: ConnectionUse): void {
     const { isInProcess, refusal } = session.output;
     if (refusal !== undefined) throw DqliteError.of(refusal);
-    const resources: Resource[] = isInProcess ? [] : ['socket'];
-    // A relayed client has its session on the leader.
-    if (use.database !== undefined) resources.push('session');
-    const place = this.#places.get(session);
-    this.#places.set(session, this.connections.take(use, resources, place));
+    if (isInProcess) return;
+    this.#places.set(session, this.connections.take(use, this.#places.get(session)));
   }
 
   #setParked(session: Session, isParked: boolean): void {
     const place = this.#places.get(session);
     if (place === undefined) return;
     // A request may already be on its way, and this error tells its sender that it was not executed.
-    if (isParked) this.connections.park(place, () => session.end(DqliteError.of('notLeader')));
+    const close = (): void => session.end(DqliteError.of('notLeader'));
+    const hasState = session.open?.connection.hasTemporary === true;
+    if (isParked) this.connections.park(place, { close, hasState });
     else this.connections.unpark(place);
   }
 
   #forget(session: Session, connection: number): void {
     this.#sessions.delete(session);
     this.#loops.delete(connection);
-    const place = this.#places.get(session);
-    if (place !== undefined) this.connections.release(place);
+    this.connections.release(this.#places.get(session));
     this.#places.delete(session);
   }
 

@@ -195,7 +195,7 @@ export class RequestLoop {
 
   #serve(frame: Frame): void {
     const { session } = this;
-    session.setParked(false);
+    session.unpark();
     this.#open = session.open;
     this.#requestNumber++;
     if (this.#open?.inTransaction !== true) this.#transactionNumber = this.#requestNumber;

@@ -188,8 +188,8 @@ export const requestTable = {
   park: {
     type: 3,
     schemas: [extensionSchema + 3],
-    doc: 'Marks the connection as idle in a pool until its next request. There is no response. If the server needs the connection slot for another client, it sends error 10250 and closes this connection.',
-    fields: { unused: uint64 },
+    doc: 'Marks the connection as idle in a pool until its next request. There is no response. If the server needs the connection slot for another client, it sends error 10250 and closes this connection. Set `continues` to 1 if the same client will send the next request, and to 0 if the connection must then behave like a new one.',
+    fields: { continues: uint64 },
   },
   fork: {
     type: 3,

@@ -226,7 +226,7 @@ export const settings = {
     fallback: 20_000,
     group: 'limits',
     shares: 'nothing',
-    doc: 'Maximum number of client connections that have a database open',
+    doc: 'Maximum number of sessions in use, such as connections and running requests',
     note: 'A full server refuses new clients, but still passes its readiness check. The leader also counts the writers that followers forward to it. If there are several databases, the last tenth is [reserved](security.md#fairness) for databases with few connections. Set the limit on open files several hundred higher.',
   }),
   maxSubscriptions: setting({

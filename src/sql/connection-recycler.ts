@@ -26,7 +26,7 @@ export class ConnectionRecycler {
     for (const cache of this.#connection.caches) cache.clear();
   }
 
-  /** Call this whenever SQLite may load the schema. */
+  /** Call this whenever SQLite must reload the schema. */
   schemaMayChange(): void {
     this.#schema = undefined;
   }
@@ -58,7 +58,8 @@ export class ConnectionRecycler {
   memoryBytes(): number {
     const { core, database, pointer } = this.#connection;
     const cookie = database.schemaCookie;
-    if (this.#schema?.cookie !== cookie)
+    // A schema that has not been loaded yet takes no memory.
+    if (this.#schema?.cookie !== cookie || this.#schema.bytes === 0)
       this.#schema = { bytes: core.statusOf(pointer, 'schemaUsed'), cookie };
     return connectionBytes + this.#schema.bytes + core.statusOf(pointer, 'cacheUsed');
   }

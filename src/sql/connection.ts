@@ -469,7 +469,6 @@ export class SqliteConnection implements CoreConnection {
     const start = core.text.place(sql, offset);
     if (start === 0) throw outOfMemory(core);
     this.#emulated = undefined;
-    this.#recycler.schemaMayChange();
     this.file.hasInterrupted = false;
     this.uses.begin('compile');
     core.compileBudget.begin(this.shouldStop, this.#allocations, sql.length - offset);

@@ -255,6 +255,32 @@ t.test('a full pool closes the connection that was used least recently', async (
   t.not(await connectionOf('idle'), idle);
 });
 
+t.test("a parked session's connection is under the pool's bound and its rule", async (t) => {
+  const harness = new Harness({ limits: { connectionCacheBytes: 1024 ** 2 } });
+  const names = Array.from({ length: 40 }, (_, i) => `tenant-${i}`);
+  for (const name of names) await inSession(harness, name, tables.join(''));
+  const parkedAfter = async (sql: string, continues: boolean) => {
+    const client = await harness.open(names[0]);
+    await client.exec(sql);
+    const { session } = client.session;
+    Object.assign(session.output, { isInProcess: true });
+    session.park(continues);
+    return session;
+  };
+  const pragma = 'PRAGMA cache_size = 7';
+  t.ok((await parkedAfter(pragma, false)).ended, 'no other client gets a setting');
+  const parked = [await parkedAfter(insert, false), await parkedAfter(pragma, true)];
+  t.strictSame(
+    parked.map(({ ended }) => ended),
+    [false, false],
+  );
+  for (const name of names) await inSession(harness, name, insert);
+  t.strictSame(
+    parked.map(({ ended }) => ended),
+    [true, true],
+  );
+});
+
 t.test('after an engine has failed, its idle connections are not used', async (t) => {
   let breaks = false;
   const harness = new Harness({ wrapEngine: (engine) => breakable(engine, () => breaks) });

@@ -1,7 +1,7 @@
 /** A client without the permission `pages` cannot reach pages other than through their own table. */
 import t from 'tap';
 import { GivenIdentity } from '../support/identities.ts';
-import { request } from '../support/wire.ts';
+import { frame, request, uint64 } from '../support/wire.ts';
 import { type Client, Harness } from './harness.ts';
 
 const refusal = /^failure 23 this edit of the schema needs the permission "pages": /;
@@ -89,6 +89,12 @@ t.test('no table of the module sqlite_dbpage can be written', async (t) => {
     t.equal(await owner.exec(`UPDATE ${table} SET data = zeroblob(4096) WHERE pgno = 2`), error);
     t.equal(await owner.exec(`INSERT INTO ${table} (pgno, data) VALUES (2, NULL)`), error);
   }
+});
+
+t.test('the next client of a parked session needs the permission too', async (t) => {
+  const client = await (await shop('none')).open();
+  client.send(frame(3, uint64(0), 131));
+  t.match(await client.query(edits[0]), refusal);
 });
 
 t.test('a trigger cannot edit the schema', async (t) => {

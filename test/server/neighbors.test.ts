@@ -97,6 +97,113 @@ t.test('a write that meets a link being closed runs once or is refused', async (
   t.strictSame(await cluster.database('limited').query(count), [{ n }]);
 });
 
+/** Creates a database with the table `t` and a limit on connections, and leaves no connection to it. */
+async function createLimited(name: string, max: number): Promise<void> {
+  await cluster.database(name).session((session) => session.exec('CREATE TABLE t (x)'));
+  await cluster.configure(name, { 'max-connections': max });
+}
+
+for (const [role, node] of Object.entries({ leader, follower })) {
+  const streamTo = (name: string) => new LibsqlStream(`http://${node.address}/${name}`);
+
+  t.test(`on the ${role}, a finished stream keeps nobody out`, async (t) => {
+    const name = `finished-${role}`;
+    await createLimited(name, 2);
+    const kept = streamTo(name);
+    await kept.send(execute('CREATE TEMP TABLE own (x)'), execute('INSERT INTO own VALUES (7)'));
+    const configured = streamTo(name);
+    await configured.execute('PRAGMA recursive_triggers = ON');
+    for (const sql of ['SELECT 1', insert, 'PRAGMA foreign_keys = ON'])
+      for (let i = 0; i < 3; i++) t.ok((await streamTo(name).execute(sql)).rows, sql);
+    t.match(await kept.execute('SELECT x FROM own'), { rows: [[{ value: '7' }]] });
+    t.match(await configured.execute('PRAGMA recursive_triggers'), { rows: [[{ value: '1' }]] });
+    for (let i = 0; i < 3; i++)
+      t.ok((await streamTo(name).execute('CREATE TEMP TABLE a (x)')).rows);
+    t.match(await post(node, name, insert), { status: 200 });
+  });
+
+  t.test(`on the ${role}, transactions share the limit with WebSockets and go on`, async (t) => {
+    const name = `shared-${role}`;
+    await createLimited(name, 3);
+    const [open, idle] = [streamTo(name), streamTo(name)];
+    await idle.execute(insert);
+    await open.send(execute('BEGIN IMMEDIATE'), execute(insert));
+    const socket = await HranaSocket.withStream(`ws://${node.address}/${name}`);
+    t.teardown(() => socket.socket.terminate());
+    const live = await fetch(`http://${node.address}/${name}/live?sql=SELECT+count(*)+FROM+t`);
+    t.teardown(() => live.body.cancel());
+    t.equal(live.status, 200);
+
+    await t.rejects(HranaSocket.withStream(`ws://${node.address}/${name}`), /503/);
+    const byHeader = { body: 'SELECT 1', headers: { 'x-namespace': name } };
+    t.match(await ask(`http://${node.address}/`, byHeader), { status: 503 });
+    t.match(await idle.execute(insert), { message: /max-connections/ });
+    t.equal(await socket.value('SELECT count(*) FROM t'), '1');
+
+    await cluster.configure(name, { 'max-connections': 1 });
+    const elsewhere = new LibsqlStream(`http://${third.address}/${name}`);
+    elsewhere.baton = open.baton;
+    t.match(await elsewhere.send(execute(insert), execute('COMMIT')), [
+      { result: {} },
+      { result: {} },
+    ]);
+    t.equal(await socket.value('SELECT count(*) FROM t'), '3');
+  });
+
+  t.test(`on the ${role}, each HTTP request sees the stored schema`, async (t) => {
+    const name = `edited-${role}`;
+    await post(node, name, "CREATE TABLE t (x); CREATE VIEW v AS SELECT 'old' AS a");
+    // Enough reads for the database to get a shared read connection.
+    for (let i = 0; i < 20; i++) await post(node, name, 'SELECT a FROM v');
+    await post(node, name, insert);
+    const operator = await SqlConnection.open(leader.process.port, name);
+    t.teardown(() => operator.close());
+    await operator.exec(`PRAGMA writable_schema = ON; UPDATE sqlite_schema
+      SET sql = replace(replace(sql, 'old', 'new'), '(x)', '(x CHECK (x > 0))')`);
+    t.match(await post(node, name, 'SELECT a FROM v'), { body: /new/ });
+    t.match(await post(node, name, 'INSERT INTO t VALUES (-5)'), { body: /CHECK constraint/ });
+  });
+}
+
+t.test("the client's pool waits for the connections that a database allows", async (t) => {
+  const options = { servers: servers.addresses, connections: 4 };
+  const shared = await connectCluster(options);
+  t.teardown(() => shared.close());
+  const clients = {
+    own: (database: string) => connect({ ...options, database }),
+    readers: (database: string) => connect({ ...options, database, readFrom: 'all' }),
+    async shared(database: string) {
+      // In a full pool, calls take over the connections of other databases.
+      await Promise.all([1, 2, 3, 4].map((i) => shared.database(`t${i}`).query('SELECT 1')));
+      return shared.database(database);
+    },
+  };
+  for (const [kind, open] of Object.entries(clients)) {
+    for (const max of [1, 2]) {
+      const name = `${kind}-${max}`;
+      await createLimited(name, max);
+      const database = await open(name);
+      const calls = [
+        () => database.exec(insert),
+        () => database.query('SELECT count(*) FROM t').all(),
+        () => database.transaction((tx) => tx.exec(insert), { repeat: false }),
+        () => database.session((session) => session.exec(insert)),
+      ];
+      for (let round = 0; round < 3; round++)
+        await Promise.all([...calls, ...calls, ...calls].map((call) => call()));
+      t.equal(await database.query('SELECT count(*) FROM t').value(), 27, name);
+      database.close();
+    }
+  }
+
+  await createLimited('taken', 1);
+  const other = await SqlConnection.open(leader.process.port, 'taken');
+  t.teardown(() => other.close());
+  const calls = [1, 2, 3].map(() => shared.database('taken').exec(insert));
+  const refusal = { message: /max-connections/ };
+  await Promise.all(calls.map((call) => t.rejects(call, refusal, 'it has none to wait for')));
+});
+
 t.test('beside a noisy tenant, no request of a quiet one fails', async (t) => {
   await cluster.configure('noisy', { 'max-size': '1MB' });
   const stop = new AbortController();

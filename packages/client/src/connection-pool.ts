@@ -1,6 +1,8 @@
+import { errorTable } from '../../../src/base/error-table.ts';
 import { ClientError } from '../../../src/wire/client-error.ts';
 import type { Connection } from '../../../src/wire/connection.ts';
 import { type Deadline, pause, untilAborted } from '../../../src/wire/deadline.ts';
+import { ConnectionCaps } from './connection-caps.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import { Waiters } from './waiters.ts';
 
@@ -14,15 +16,20 @@ export type OpenConnection = (
 export const trustedMs = 1000;
 /** If that test takes this long, a new connection is opened for comparison. */
 const slowPingMs = 300;
+/** The time that a server gets to notice the connections that `makeRoom` has closed. */
+const closingMs = 20;
 
 /**
  * A pool of connections. Each call has exclusive use of a connection while it runs, and waiting calls
  * are served in FIFO order. Closed connections are replaced on demand. Once the pool is full, a call
- * for another database takes over the connection that has been idle longest.
+ * for another database takes over the connection that has been idle longest. If a database refuses
+ * a further connection, its calls wait for those that it has accepted.
  */
 export class ConnectionPool {
   /** Called whenever a connection is acquired. */
   onUse: () => void = () => {};
+  /** Closes the client's connections outside this pool, after a refusal. Returns false if it had none. */
+  makeRoom: () => boolean = () => false;
   /**
    * Whether a full server may close the connections that have been idle for `trustedMs`. Set this only
    * if they hold no state.
@@ -33,7 +40,9 @@ export class ConnectionPool {
   readonly #idle: DatabaseConnection[] = [];
   readonly #inUse = new Set<DatabaseConnection>();
   readonly #waiters = new Waiters();
-  #opening = 0;
+  readonly #caps = new ConnectionCaps();
+  /** The database of each connection that is being opened. */
+  readonly #opening: (string | undefined)[] = [];
   /** When a connection last came back closed. Whatever broke it may have broken the idle ones too. */
   #lostAt = 0;
   #closed = false;
@@ -98,18 +107,23 @@ export class ConnectionPool {
     session?: 'fresh',
   ): Promise<DatabaseConnection> {
     for (;;) {
+      while (this.#isCapped(database)) await this.#waitAtCap(database, deadline);
       const idle = this.#takeIdle(database);
       if (idle !== undefined) {
         this.#use(idle);
         const works = !this.#isSuspect(idle) || (await this.#passesTest(idle, deadline));
         if (works && idle.database === database && session === undefined) return idle;
-        const mayDefer = session === undefined;
-        const reopening = works ? idle.reopen(database, deadline, mayDefer) : undefined;
+        const onRefusal = (error: unknown): unknown =>
+          this.#capsAfter(error, database) ? asRetryable(error) : error;
+        const deferral = session === undefined ? onRefusal : undefined;
+        const reopening = works ? idle.reopen(database, deadline, deferral) : undefined;
         const moved = reopening instanceof Promise ? await reopening : reopening;
         this.#inUse.delete(idle);
         if (moved !== undefined) return this.#use(moved);
-      } else if (this.#hasRoom) return this.#use(await this.#open(deadline, database));
-      else await this.#waiters.wait(deadline);
+      } else if (this.#hasRoom) {
+        const opened = await this.#open(deadline, database, true);
+        if (opened !== undefined) return opened;
+      } else await this.#waiters.wait(deadline);
     }
   }
 
@@ -139,11 +153,15 @@ export class ConnectionPool {
     keepsIdle: boolean,
   ): Promise<DatabaseConnection> {
     for (;;) {
+      while (this.#isCapped(database)) await this.#waitAtCap(database, deadline);
       const idle = this.#takeIdle(database);
       if (idle !== undefined && keepsIdle) this.#idle.push(idle);
       else idle?.close();
-      if (this.#hasRoom) return this.#use(await this.#open(deadline, database));
-      await this.#waiters.wait(deadline);
+      if (this.#hasRoom) {
+        // A connection that is kept idle would never make room.
+        const opened = await this.#open(deadline, database, !keepsIdle);
+        if (opened !== undefined) return opened;
+      } else await this.#waiters.wait(deadline);
     }
   }
 
@@ -156,31 +174,66 @@ export class ConnectionPool {
     this.#inUse.delete(connection);
     if (leaderGone) {
       connection.close();
-      for (const idle of this.#idle.splice(0)) idle.close();
+      this.closeIdle();
     }
     if (this.#closed) connection.close();
     if (connection.usable) this.#idle.push(connection);
     else this.#lostAt = performance.now();
     if (this.parksIdle) this.#parkLater();
+    this.#caps.wakeOne(connection.database);
     this.#waiters.wakeOne();
+  }
+
+  /** Returns false if there was no idle connection. */
+  closeIdle(): boolean {
+    const idle = this.#idle.splice(0);
+    for (const connection of idle) connection.close();
+    return idle.length > 0;
   }
 
   /** Closes all connections, including those in use. */
   close(): void {
     this.#closed = true;
     for (const connection of [...this.#idle.splice(0), ...this.#inUse]) connection.close();
+    this.#caps.clear();
     this.#waiters.wakeAll();
   }
 
   get #hasRoom(): boolean {
-    return this.#inUse.size + this.#opening < this.#limit;
+    return this.#inUse.size + this.#opening.length < this.#limit;
+  }
+
+  /** Counts a database's connections among `connections`, and those that are being opened. */
+  #countFor(database: string | undefined, connections: Iterable<DatabaseConnection>): number {
+    const open = [...connections].filter((one) => one.database === database && one.usable);
+    return open.length + this.#opening.filter((name) => name === database).length;
+  }
+
+  #isCapped(database: string | undefined): boolean {
+    const cap = this.#caps.of(database);
+    return cap !== undefined && this.#countFor(database, this.#inUse) >= cap;
+  }
+
+  #waitAtCap(database: string | undefined, deadline: Deadline | undefined): Promise<void> {
+    // This call may have been woken for a connection that a call to another database can use.
+    this.#waiters.wakeOne();
+    return this.#caps.wait(database, deadline);
+  }
+
+  /** Returns true if a database has refused a connection, and the call can wait for another one. */
+  #capsAfter(error: unknown, database: string | undefined): error is ClientError {
+    if (!lacksRoom(error)) return false;
+    const count = this.#countFor(database, [...this.#idle, ...this.#inUse]);
+    if (count > 0) this.#caps.set(database, count);
+    return count > 0;
   }
 
   #takeIdle(database: string | undefined): DatabaseConnection | undefined {
     if (this.#closed) throw new ClientError('misuse', 'the client was closed');
     for (;;) {
       const at = this.#idle.findLastIndex((idle) => idle.database === database);
-      if (at < 0 && this.#idle.length + this.#inUse.size + this.#opening < this.#limit) return;
+      if (at < 0 && this.#idle.length + this.#inUse.size + this.#opening.length < this.#limit)
+        return;
       const [connection] = this.#idle.splice(Math.max(at, 0), 1);
       if (connection === undefined || connection.usable) return connection;
     }
@@ -234,18 +287,34 @@ export class ConnectionPool {
     return connection;
   }
 
+  /** Returns a connection in use, or undefined if it was refused and the call should try again. */
   async #open(
     deadline: Deadline | undefined,
     database: string | undefined,
-  ): Promise<DatabaseConnection> {
-    this.#opening += 1;
+    mayWait: boolean,
+  ): Promise<DatabaseConnection | undefined> {
+    let failure: unknown;
+    this.#opening.push(database);
     try {
-      return await this.openConnection(deadline?.signal, database);
+      return this.#use(await this.openConnection(deadline?.signal, database));
     } catch (error) {
-      this.#waiters.wakeOne();
-      throw error;
+      failure = error;
     } finally {
-      this.#opening -= 1;
+      this.#opening.splice(this.#opening.indexOf(database), 1);
     }
+    this.#caps.wakeOne(database);
+    this.#waiters.wakeOne();
+    if (lacksRoom(failure) && this.makeRoom()) await pause(closingMs, deadline);
+    else if (!(mayWait && this.#capsAfter(failure, database))) throw failure;
+    return undefined;
   }
+}
+
+/** Every limit on connections has this code. */
+function lacksRoom(error: unknown): boolean {
+  return error instanceof ClientError && error.wire === errorTable.tooManyToDatabase.wire;
+}
+
+function asRetryable({ code, message, wire }: ClientError): ClientError {
+  return new ClientError(code, message, { wire, retryable: true });
 }

@@ -71,6 +71,7 @@ export class DatabaseConnection {
   #unsentOpen: Request | undefined;
   /** Whether the next response is the one to that OPEN. */
   #awaitsOpen = false;
+  #onRefusal: ((error: unknown) => unknown) | undefined;
   /** An LRU cache of prepared statement ids, keyed by SQL text. The most recently used is last. */
   readonly #statements = new Map<string, number>();
   #statementBytes = 0;
@@ -125,12 +126,13 @@ export class DatabaseConnection {
    * Ends this session and starts a new one on the same connection, which saves leader discovery, the
    * TLS handshake and the login. If that is impossible, as with a server older than 0.8.0, this closes
    * the connection and returns undefined.
-   * @param mayDefer whether the OPEN may travel with the next request, which then reports its error
+   * @param onRefusal lets the OPEN travel with the next request, and returns that request's error if
+   * the OPEN fails
    */
   reopen(
     database: string | undefined,
     limit: Limit,
-    mayDefer: boolean,
+    onRefusal: ((error: unknown) => unknown) | undefined,
   ): DatabaseConnection | undefined | Promise<DatabaseConnection | undefined> {
     this.#isReplaced = true;
     if (database === undefined) return void this.close();
@@ -138,9 +140,10 @@ export class DatabaseConnection {
     const options = this.#options;
     // Any other server might refuse the OPEN, and then run the request on the previous database.
     const isSafe = (this.#supported & supportedFlag.pooling) !== 0;
-    if (mayDefer && isSafe && options.reads === undefined) {
+    if (onRefusal !== undefined && isSafe && options.reads === undefined) {
       const next = new DatabaseConnection(connection, database, options, this.#supported);
       next.#unsentOpen = openRequest(connection, database, options, openFlag.replaces);
+      next.#onRefusal = onRefusal;
       return next;
     }
     return DatabaseConnection.open(connection, database, limit, options, openFlag.replaces).catch(
@@ -213,7 +216,7 @@ export class DatabaseConnection {
     // A relay that is shutting down would wait for a response.
     if (this.#connection.isRelayed) return;
     this.#isParked = true;
-    this.#connection.send({ kind: 'park', unused: 0n });
+    this.#connection.send({ kind: 'park', continues: 1n });
   }
 
   /** Closes the connection, failing its calls as a network error would. */
@@ -472,7 +475,7 @@ export class DatabaseConnection {
       this.#connection.expect(response, 'database');
     } catch (error) {
       this.close();
-      throw neverStarted(error);
+      throw neverStarted(this.#onRefusal?.(error) ?? error);
     }
   }
 

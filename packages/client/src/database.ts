@@ -116,6 +116,7 @@ export class Database extends Queries {
       const openReader = onAnyServer(servers, { declaredTypes, reads });
       this.#readers = new Readers(openReader, connections, servers);
     } else this.#sharedReads = new SharedReads((signal) => pool.openConnection(signal, database));
+    pool.makeRoom = () => (this.#readers ?? this.#sharedReads)?.makeRoom() === true;
   }
 
   /** Registers an event listener. See `DatabaseEvents`. */

@@ -48,6 +48,12 @@ export class Readers {
     this.#pool.release(connection, failed);
   }
 
+  /** See `ConnectionPool.makeRoom`. Some of the connections may lead to the leader. */
+  makeRoom(): boolean {
+    this.#pause();
+    return this.#pool.closeIdle() || this.#pool.isBusy;
+  }
+
   close(): void {
     this.#silence.stop();
     this.#pool.close();

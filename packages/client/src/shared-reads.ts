@@ -17,6 +17,8 @@ const quickMs = 10;
 const slowMs = 100;
 /** The timeout for one attempt to open the connection. Queries use the pool until it is open. */
 const openMs = 5000;
+/** After a failure to open the connection, or a refusal of the pool, queries use the pool for this long. */
+const pauseMs = 1000;
 /** The memory for the SQL that is known to be fast enough for pipelining. */
 const quickTextsBytes = 256 * 1024;
 
@@ -35,6 +37,7 @@ export class SharedReads {
   #isOpening = false;
   #isClosed = false;
   #inFlight = 0;
+  #pausedUntil = 0;
 
   constructor(openConnection: (signal: AbortSignal) => Promise<DatabaseConnection>) {
     this.#openConnection = openConnection;
@@ -79,6 +82,14 @@ export class SharedReads {
     return undefined;
   }
 
+  /** See `ConnectionPool.makeRoom`. */
+  makeRoom(): boolean {
+    const mayHavePlace = this.#isOpening || this.#connection?.usable === true;
+    this.#pausedUntil = performance.now() + pauseMs;
+    this.#connection?.close();
+    return mayHavePlace;
+  }
+
   close(): void {
     this.#isClosed = true;
     this.#alarm.stop();
@@ -86,7 +97,7 @@ export class SharedReads {
   }
 
   async #open(): Promise<void> {
-    if (this.#isOpening || this.#isClosed) return;
+    if (this.#isOpening || this.#isClosed || performance.now() < this.#pausedUntil) return;
     this.#isOpening = true;
     try {
       this.#connection = (await this.#openConnection(AbortSignal.timeout(openMs))).share();
@@ -94,6 +105,7 @@ export class SharedReads {
     } catch {
       // Ignore the failure to open the pipelined connection. Queries fall back to the pool, which
       // reports the error if it persists.
+      this.#pausedUntil = performance.now() + pauseMs;
     } finally {
       this.#isOpening = false;
     }

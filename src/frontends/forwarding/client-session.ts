@@ -205,6 +205,17 @@ export class ClientSession {
     this.#phase = resumed(this.#phase);
   }
 
+  /** Makes the statements of the current request fail, because the server has no room for it. */
+  refuse(error: Error): void {
+    this.#phase = halted(this.#phase, error);
+  }
+
+  /** Lets the servers close the underlying sessions until the next request. No transaction may be open. */
+  park(): void {
+    this.#session?.park(true);
+    this.#reader?.park(true);
+  }
+
   /**
    * Runs a single SQL statement.
    * @param author who has written it. Only the server's `internalHint` keeps it off the usage meter
@@ -515,7 +526,8 @@ export class ClientSession {
    * instead.
    */
   async #askFollower<T>({ ask, reader }: SessionRequest<T>): Promise<T | undefined> {
-    this.#reader ??= await this.#sessions.follower.take(this.#opening);
+    if (this.#reader?.usable !== true)
+      this.#reader = await this.#sessions.follower.take(this.#opening);
     if (this.#closed) this.abort();
     const session = this.#reader;
     if (session === undefined) return undefined;
@@ -541,6 +553,8 @@ export class ClientSession {
       if (isPortable) this.#leaveOutdatedSession();
       const session =
         this.#session?.usable === true ? this.#session : (this.#takeIdle() ?? (await this.#take()));
+      // A parked session may have been closed just after it was taken.
+      if (!session.usable && repetition < maxRetries) continue;
       try {
         const response = await ask(session);
         this.#state = session.state;
@@ -596,8 +610,6 @@ export class ClientSession {
     const { inTransaction, portableState } = this;
     this.#session = undefined;
     if (portableState === undefined) throw this.#lose(inTransaction);
-    // If this server now leads, the new session needs the reader's place under --max-connections.
-    if (!this.#sessions.follower.available) this.#closeReader();
     for (let repetition = 0; ; repetition++) {
       const session = await this.#sessions.leader.take(this.#opening);
       this.#session = session;
@@ -622,7 +634,7 @@ export class ClientSession {
     return this.#recordLoss(
       inTransaction
         ? 'the leader has changed: the transaction was rolled back, run it again from its start'
-        : 'the leader has changed, and the temporary tables of this connection are gone: the statement was not executed, run it again on a new connection',
+        : 'the leader has changed or has closed this idle connection, and its temporary tables are gone: the statement was not executed, run it again on a new connection',
       inTransaction,
     );
   }

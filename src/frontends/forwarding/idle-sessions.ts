@@ -24,9 +24,9 @@ interface Idle {
 }
 
 /**
- * Keeps sessions open for the next request from the same client to the same database. For sessions
- * on this server, `ConnectionPool` keeps the databases warm, so only those of the latest client and
- * database are kept. That saves a run of their reads a fifth of its time.
+ * Keeps sessions open for the next request from the same client to the same database. On this server,
+ * only those of the latest client and database are kept, and only as long as `ConnectionPool` keeps
+ * their connections.
  */
 export class IdleSessions {
   /**
@@ -55,7 +55,7 @@ export class IdleSessions {
     if (!session.isRemote && !this.#idle.has(key)) this.forget();
     const idle = this.#idle.get(key) ?? [];
     this.#idle.set(key, idle);
-    session.park();
+    session.park(false);
     idle.push({ session, since: performance.now() });
     if (idle.length > keptSessions) idle.shift()?.session.close();
     this.#timer ??= setInterval(() => this.#closeUnused(), checkMs).unref();

@@ -25,7 +25,7 @@ export interface Link {
    */
   taken?(): void;
   /** Has the effect of the request `park`, without the cost of a message. */
-  park?(): void;
+  park?(continues: boolean): void;
   close(): void;
 }
 

@@ -42,8 +42,8 @@ export class LocalLink implements Link, Output {
     this.#requests.session.updateMemory();
   }
 
-  park(): void {
-    this.#requests.session.setParked(true);
+  park(continues: boolean): void {
+    this.#requests.session.park(continues);
   }
 
   write(bytes: Uint8Array): boolean {

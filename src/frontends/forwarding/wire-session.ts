@@ -296,11 +296,12 @@ export class WireSession implements LinkUser {
     return this.#receive('statementDetails');
   }
 
-  /** Lets the server end this session before its next request, if a client needs the place. */
-  park(): void {
+  /** Lets the server end this session before its next request. See `Session.park`. */
+  park(continues: boolean): void {
     if (!this.#canPark || this.#ended) return;
-    if (this.#link?.park) this.#link.park();
-    else this.#send({ kind: 'park', unused: 0n });
+    if (!this.#link?.park) this.#send({ kind: 'park', continues: continues ? 1n : 0n });
+    // Temporary tables must not depend on the size of a cache.
+    else if (this.state.irreplaceable === 0) this.#link.park(continues);
   }
 
   /** Closes the session. An open transaction is rolled back. */

@@ -39,6 +39,7 @@ async function serveDump(exchange: Exchange, deps: DumpDependencies): Promise<vo
   const response = exchange.responseBody('text/plain; charset=utf-8');
   const preserve = query.get('preserve_row_ids') ?? 'false';
   const opening = await openingOf(exchange, deps);
+  exchange.admit(opening.database, true);
   // As with the database's file, a suspension does not keep its managers from downloading it.
   const session = new ClientSession(deps.sessions, { ...opening, administers: true });
   const size = new ResponseSize(deps.maxResponseBytes, memory);

@@ -1,7 +1,11 @@
 import type { IncomingMessage } from 'node:http';
 import type { Writable } from 'node:stream';
+import { DqliteError } from '../../base/errors.ts';
 import { type Text, writeText } from '../../formats/long-text.ts';
 import type { Identity } from '../../gateway/access/access.ts';
+import type { ClientRefusal } from '../../gateway/ports/output.ts';
+import type { ConnectionLimits, Place } from '../../gateway/sessions/connection-limits.ts';
+import { nameOfText } from '../../protocol/kinds.ts';
 import { yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
 import { inUtf8 } from './body/charset.ts';
 import { parseJson } from './body/json.ts';
@@ -42,6 +46,9 @@ export class Exchange {
   readonly #maxBodyBytes: number;
   readonly #spool: Spool;
   readonly #monitor: RequestMonitor;
+  readonly #connections: ConnectionLimits | undefined;
+  readonly #refusal: ClientRefusal | undefined;
+  #place: Place | undefined;
   /** Whether the client waits for `100 Continue` before it sends the body. */
   #awaitsContinue: boolean;
   #query: URLSearchParams | undefined;
@@ -50,11 +57,15 @@ export class Exchange {
     deps: Pick<Exchange, 'identity' | 'memory' | 'names' | 'sender'> & {
       readonly monitor: RequestMonitor;
       readonly awaitsContinue: boolean;
+      readonly connections: ConnectionLimits | undefined;
+      readonly refusal: ClientRefusal | undefined;
     },
     maxBodyBytes: number,
     spool: Spool,
   ) {
     this.#monitor = deps.monitor;
+    this.#connections = deps.connections;
+    this.#refusal = deps.refusal;
     this.#awaitsContinue = deps.awaitsContinue;
     this.response = deps.monitor.response;
     this.request = this.response.req;
@@ -64,6 +75,25 @@ export class Exchange {
     this.memory = deps.memory;
     this.#maxBodyBytes = maxBodyBytes;
     this.#spool = spool;
+  }
+
+  /**
+   * Counts the request toward the limits on connections, as a session if it has a database.
+   * @throws DqliteError if there is no room
+   */
+  admit(database: string | undefined, administers = false): void {
+    if (this.#refusal !== undefined) throw DqliteError.of(this.#refusal);
+    const { identity } = this;
+    const use = { identity, database: database && nameOfText(database), administers };
+    this.#place = this.#connections?.take(use, this.#place);
+  }
+
+  /** Passes the request's place on to the caller, who must release it. */
+  handOver(): Place | undefined {
+    const place = this.#place;
+    this.#place = undefined;
+    this.#monitor.lacksPlace = false;
+    return place;
   }
 
   /** Whether the connection closed before the response was complete. */

@@ -40,6 +40,7 @@ export function explainRoute(deps: ExplainDependencies): Route {
     const database = checkedName(textOf(fields.database, 'database'));
     const sql = textOf(fields.sql, 'sql');
     const target = openingFor(exchange.identity, database);
+    exchange.admit(database);
     const ended = new AbortController();
     const { explainTimeout } = deps.config;
     const message = `the statement was not explained within ${explainTimeout} ms: try \`dqlited explain\`, or raise --explain-timeout`;

@@ -64,6 +64,7 @@ async function download(exchange: Exchange, deps: FileRoutesDependencies): Promi
   const name = checkedName(names.name ?? '');
   const refusal = refusalToRead(identity, nameOfText(name));
   if (refusal !== undefined) throw failureOf(refusal);
+  exchange.admit(name, true);
   await withDatabases(exchange, deps, async (databases) => {
     try {
       for await (const chunk of databases.file(name)) {

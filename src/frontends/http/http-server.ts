@@ -7,7 +7,7 @@ import type { Logger } from '../../base/logger.ts';
 import { checkManages, type Identity, unauthenticated } from '../../gateway/access/access.ts';
 import type { SessionLimits } from '../../gateway/ports/limits.ts';
 import type { ClientMemory } from '../../gateway/sessions/client-memory.ts';
-import type { ConnectionLimits, Place } from '../../gateway/sessions/connection-limits.ts';
+import type { ConnectionLimits } from '../../gateway/sessions/connection-limits.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
 import { fallBack } from '../../runtime/process/fallbacks.ts';
 import { checkEvery } from '../../runtime/process/node-clock.ts';
@@ -138,10 +138,13 @@ export class HttpServer {
     socket.resume();
   }
 
-  /** Returns true if the connection has a request in flight, or is an authenticated WebSocket. */
+  /** Returns true if the connection has an admitted request in flight, or is an authenticated WebSocket. */
   isBusy(socket: Socket): boolean {
     const connection = this.#connections.get(socket);
-    return connection?.requests.current !== undefined || connection?.webSocket?.isAdmitted === true;
+    return (
+      connection?.requests.current?.lacksPlace === false ||
+      connection?.webSocket?.isAdmitted === true
+    );
   }
 
   /** Makes every response from now on the last of its connection. */
@@ -198,7 +201,7 @@ export class HttpServer {
     const { response } = monitor;
     const request = response.req;
     const memory = new HeldMemory(this.#deps.memory, uncountedBytes, this.#deps.spool);
-    let place: Place | undefined;
+    let exchange: Exchange | undefined;
     try {
       const { connections, login, maxBodyBytes, site, spool } = this.#deps;
       checkTarget(request);
@@ -206,10 +209,9 @@ export class HttpServer {
       if (admitListedPage(response, site)) return;
       const { route, names } = find(this.#router, request);
       const needsRoom = route.needs !== 'nothing' && !route.isDiagnostic;
-      if (origin.refusal !== undefined) {
-        announceClose(response);
-        if (needsRoom) throw DqliteError.of(origin.refusal);
-      }
+      const { refusal } = origin;
+      if (refusal !== undefined) announceClose(response);
+      if (refusal !== undefined && needsRoom && !route.hasStreams) throw DqliteError.of(refusal);
       const sender = route.needs === 'nothing' ? undefined : login.senderOf(request, origin);
       // Routes that need no login run under an identity that cannot open databases.
       let identity = sender === undefined ? unauthenticated : await login.identify(sender);
@@ -221,20 +223,23 @@ export class HttpServer {
       if ((request.headers['if-match'] ?? '*') !== '*') {
         throw new HttpError(412, 'PRECONDITION_FAILED', 'If-Match fails: this server has no ETags');
       }
-      const database = names.database && nameOfText(names.database);
-      if (needsRoom) place = connections?.take({ identity, database }, ['socket']);
       if (sender !== undefined) monitor.identity = identity;
-      await route.handle(
-        new Exchange(
-          { monitor, awaitsContinue, names, identity, sender, memory },
-          maxBodyBytes,
-          spool,
-        ),
+      exchange = new Exchange(
+        { monitor, awaitsContinue, names, identity, sender, memory, connections, refusal },
+        maxBodyBytes,
+        spool,
       );
+      try {
+        if (needsRoom) exchange.admit(route.hasStreams ? undefined : names.database);
+      } catch (error) {
+        if (!route.hasStreams) throw error;
+        monitor.lacksPlace = true;
+      }
+      await route.handle(exchange);
     } catch (error) {
       this.#fail(response, error);
     } finally {
-      if (place !== undefined) this.#deps.connections?.release(place);
+      this.#deps.connections?.release(exchange?.handOver());
       memory.close();
     }
   }

@@ -32,6 +32,8 @@ export class RequestMonitor {
   spooled: SpooledBody | undefined;
   /** Whether the connection closed before the response was complete. */
   isCutOff = false;
+  /** Whether the listener may close the connection to make room. See `Route.hasStreams`. */
+  lacksPlace = false;
   readonly #beganAt = performance.now();
   /** The value of `idleTimeMs` when the end of the request arrived, or else its start. */
   #arrivedAt = idleTimeMs();

@@ -36,6 +36,8 @@ export interface Route {
   readonly wantsIdentity?: boolean;
   /** If true, the route also works on a surplus connection, as those that need `nothing` do. */
   readonly isDiagnostic?: boolean;
+  /** If true, the handler admits the request, because only its body shows if it continues a transaction. */
+  readonly hasStreams?: boolean;
   readonly handle: (exchange: Exchange) => void | Promise<void>;
 }
 

@@ -5,7 +5,6 @@ import type { Replica } from '../../replica/replica.ts';
 import type { Connection, ConnectionUse, Engine } from '../../sql/engine.ts';
 import { RepeatedStatements } from '../../sql/repeated-statements.ts';
 import { StatementCache, type StatementCaches } from '../../sql/statement-cache.ts';
-import { SchemaPages } from '../../vfs/versions/schema-pages.ts';
 
 /** An SQL connection with its compiled statements. Both can outlast the session that opened them. */
 export class PooledConnection {
@@ -16,8 +15,6 @@ export class PooledConnection {
   /** The statements that clients sent as SQL text. */
   readonly texts: StatementCache;
   readonly repeated: RepeatedStatements;
-  readonly #database: Replica['database'];
-  #schemaPages: SchemaPages;
 
   constructor(
     engine: Engine,
@@ -31,15 +28,6 @@ export class PooledConnection {
     this.texts = new StatementCache(caches);
     this.repeated = new RepeatedStatements(caches);
     this.connection.caches = [this.texts, this.repeated];
-    this.#database = database;
-    this.#schemaPages = new SchemaPages(database);
-  }
-
-  /** Makes the connection reload its schema if a new connection might load a different one. */
-  expireOldSchema(): void {
-    if (!this.#schemaPages.haveChanged) return;
-    this.#schemaPages = new SchemaPages(this.#database);
-    this.connection.expireStatistics();
   }
 
   /** Never throws. */
@@ -55,6 +43,8 @@ export class PooledConnection {
   }
 }
 
+type Holder = PooledConnection[] | (() => void);
+
 export interface PoolDependencies {
   readonly caches: StatementCaches;
   /** See `SessionLimits.connectionCacheBytes`. */
@@ -64,22 +54,24 @@ export interface PoolDependencies {
 /**
  * Keeps the SQL connections of all databases warm between sessions, because opening one and parsing
  * its schema costs ten times as much as a read by key. The least recently used connection is closed
- * when the pool is full.
+ * when the pool is full. The connections of parked sessions share that bound.
  */
 export class ConnectionPool {
   readonly #deps: PoolDependencies;
   /** The idle connections of each database, with the most recently used one last. */
   readonly #idle = new WeakMap<Replica, PooledConnection[]>();
-  /** Maps each idle connection to the list in `#idle` that holds it. */
-  readonly #byAge: LRUCache<PooledConnection, PooledConnection[]>;
+  /** Maps each connection to its list in `#idle`, or to the function that ends its parked session. */
+  readonly #byAge: LRUCache<PooledConnection, Holder>;
 
   constructor(deps: PoolDependencies) {
     this.#deps = deps;
     this.#byAge = new LRUCache({
       maxSize: Math.max(1, deps.maxBytes),
-      dispose: (idle, pooled, reason) => {
-        idle.splice(idle.lastIndexOf(pooled), 1);
-        if (reason === 'evict') pooled.close();
+      dispose: (holder, pooled) => {
+        if (Array.isArray(holder)) holder.splice(holder.lastIndexOf(pooled), 1);
+      },
+      disposeAfter: (holder, pooled, reason) => {
+        if (reason === 'evict') close(pooled, holder);
       },
     });
   }
@@ -98,7 +90,6 @@ export class ConnectionPool {
       pooled.close();
       return this.take(replica, use);
     }
-    pooled.expireOldSchema();
     return pooled;
   }
 
@@ -109,18 +100,37 @@ export class ConnectionPool {
 
   /** Keeps a connection for the next session, or closes it if that session could tell it was used. */
   giveBack(replica: Replica, pooled: PooledConnection): void {
-    const exists = replica.replicated && pooled.lifetime === replica.lifetime;
-    const isReusable = exists && !(replica instanceof Fork) && pooled.connection.isReusable();
-    if (isReusable) pooled.connection.recycle();
-    const size = isReusable ? pooled.connection.memoryBytes() : undefined;
-    if (size === undefined || size > this.#deps.maxBytes) {
+    if (!isCurrent(replica, pooled) || !pooled.connection.isReusable()) {
       pooled.close();
       return;
     }
+    pooled.connection.recycle();
     const idle = this.#idle.get(replica) ?? [];
     this.#idle.set(replica, idle);
-    idle.push(pooled);
-    this.#byAge.set(pooled, idle, { size });
+    if (this.#keep(pooled, idle)) idle.push(pooled);
+  }
+
+  /**
+   * Like `giveBack`, for a session that stays open, because reopening would add a fifth to a read's time.
+   * @param continues true if the session keeps its client, who may tell that it was used
+   * @param end closes the session and its connection, now or before `unpark`
+   */
+  park(replica: Replica, pooled: PooledConnection, continues: boolean, end: () => void): void {
+    if (isCurrent(replica, pooled) && (continues || pooled.connection.isReusable()))
+      this.#keep(pooled, end);
+    else end();
+  }
+
+  unpark(pooled: PooledConnection): void {
+    this.#byAge.delete(pooled);
+  }
+
+  #keep(pooled: PooledConnection, holder: Holder): boolean {
+    const size = pooled.connection.memoryBytes();
+    const fits = size <= this.#deps.maxBytes;
+    if (fits) this.#byAge.set(pooled, holder, { size });
+    else close(pooled, holder);
+    return fits;
   }
 
   /** Closes the connections whose database has been dropped or replaced. */
@@ -134,4 +144,13 @@ export class ConnectionPool {
     for (const pooled of this.#byAge.keys()) pooled.abandon();
     this.#byAge.clear();
   }
+}
+
+function isCurrent(replica: Replica, { lifetime }: PooledConnection): boolean {
+  return replica.replicated && lifetime === replica.lifetime && !(replica instanceof Fork);
+}
+
+function close(pooled: PooledConnection, holder: Holder): void {
+  if (Array.isArray(holder)) pooled.close();
+  else holder();
 }

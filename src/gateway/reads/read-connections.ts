@@ -3,6 +3,7 @@ import { type TextCache, textCache } from '../../base/text-cache.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { Statement } from '../../sql/engine.ts';
 import { isBlankFrom } from '../../sql/statement-text.ts';
+import { SchemaPages } from '../../vfs/versions/schema-pages.ts';
 import type { ConnectionPool, PooledConnection } from '../pool/connection-pool.ts';
 import type { SessionLimits } from '../ports/limits.ts';
 import { isPlainRead, mayBePlainRead, ReadConnection, type ReadUser } from './read-connection.ts';
@@ -63,6 +64,7 @@ export class ReadConnections {
    * this version is committed.
    */
   #renewAt = Number.POSITIVE_INFINITY;
+  #schemaPages: SchemaPages;
   /** The latest period in which reads found no connection, and how many did. */
   #period = 0;
   #misses = 0;
@@ -70,6 +72,7 @@ export class ReadConnections {
   constructor(replica: Replica, budget: ReadConnectionBudget) {
     this.#replica = replica;
     this.#budget = budget;
+    this.#schemaPages = new SchemaPages(replica.database);
   }
 
   /** Drops all connections without closing them, after the engine has failed. */
@@ -102,7 +105,7 @@ export class ReadConnections {
     for (const reader of idle) this.#close(reader);
   }
 
-  /** Changes once new statistics for the query planner are committed. */
+  /** Changes when all connections to the database must reload its schema and its statistics. */
   get statisticsEpoch(): number {
     this.#renewIfDue();
     return this.#generation;
@@ -110,6 +113,13 @@ export class ReadConnections {
 
   #renewIfDue(): void {
     if (this.#replica.database.committedVersion >= this.#renewAt) this.#renew();
+  }
+
+  /** Notices the changes to the schema and the statistics that keep the schema cookie. */
+  renewIfSchemaEdited(): void {
+    if (!this.#schemaPages.haveChanged) return;
+    this.#schemaPages = new SchemaPages(this.#replica.database);
+    this.#renew();
   }
 
   /** Replaces all read connections as soon as `version` is committed. */

@@ -96,8 +96,8 @@ export function* open(session: Session, { filename, flags }: RequestOf<'open'>):
   session.reply({ kind: 'database', database: 0, described });
 }
 
-export function park(session: Session, _request: RequestOf<'park'>): undefined {
-  session.setParked(true);
+export function park(session: Session, { continues }: RequestOf<'park'>): undefined {
+  session.park(continues !== 0n);
 }
 
 export function accept(session: Session, request: RequestOf<'accept'>): undefined {

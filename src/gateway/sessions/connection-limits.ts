@@ -13,17 +13,19 @@ export interface ConnectionUse {
   readonly administers?: boolean | undefined;
 }
 
-/**
- * What a connection occupies. A dqlite client has a session and a socket. HTTP keeps the two apart:
- * a WebSocket has any number of sessions, and a libSQL stream keeps its session between requests.
- * A socket counts only while the listener may not close it to make room.
- */
-export type Resource = 'session' | 'socket';
-
-/** A connection's place under the limits. */
+/** A client's place under the limits. */
 export interface Place {
   readonly owner: string;
-  readonly resources: readonly Resource[];
+  /** False for a client without a database, which uses only a descriptor. */
+  readonly isSession: boolean;
+}
+
+/** A place that no client is using. */
+interface Parked {
+  /** Ends the session, and must release the place before it returns. */
+  readonly close: () => void;
+  /** True if its client could come back for its temporary tables, so that it gives way last. */
+  readonly hasState: boolean;
 }
 
 type Refusal = 'tooManyConnections' | 'connectionsReserved' | 'tooManyToDatabase';
@@ -34,43 +36,39 @@ const anyDatabase = '';
 const clientPrefix = '\0';
 
 /**
- * Admits the connections of all front ends, within --max-connections and each database's setting
- * `max-connections`, so that no database can crowd out the others.
+ * Counts the sessions in use against --max-connections and each database's `max-connections`, so
+ * that no database can crowd out the others. A driver's connection, a WebSocket, an HTTP request and
+ * a transaction between two requests each hold a place. The in-process sessions that work for them
+ * hold none.
  */
 export class ConnectionLimits {
   readonly #machine: SqlStateMachine;
-  readonly #held: { readonly [R in Resource]: FairLimit };
-  /** The places that no client is using, by owner, each with the function that releases it. */
-  readonly #parked = new Map<string, Map<Place, () => void>>();
+  readonly #limit: number;
+  readonly #held: FairLimit;
+  #sessions = 0;
+  /** The parked places of each owner, oldest first. */
+  readonly #parked = new Map<string, Map<Place, Parked>>();
 
   /** @param maxSockets returns the number of clients for which the process has descriptors */
   constructor(machine: SqlStateMachine, limit: number, maxSockets = (): number => limit) {
     this.#machine = machine;
-    this.#held = {
-      session: new FairLimit(() => limit),
-      socket: new FairLimit(() => Math.min(limit, maxSockets())),
-    };
+    this.#limit = limit;
+    this.#held = new FairLimit(() => Math.min(limit, maxSockets()));
   }
 
   /** Whether --max-connections has been reached. */
   get isFull(): boolean {
-    return this.#held.session.isFull && this.#parked.size === 0;
-  }
-
-  /** @throws DqliteError `tooManyConnections`, `connectionsReserved`, `tooManyToDatabase` */
-  check(use: ConnectionUse, resources: readonly Resource[]): void {
-    this.#makeRoom({ owner: ownerOf(use), resources });
+    return this.#sessions >= this.#limit && this.#parked.size === 0;
   }
 
   /**
-   * @param before the connection's present place, which is released unless this throws
-   * @throws the same errors as `check`
+   * @param before the client's present place, which is released unless this throws
+   * @throws DqliteError `tooManyConnections`, `connectionsReserved`, `tooManyToDatabase`
    */
-  take(use: ConnectionUse, resources: readonly Resource[], before?: Place): Place {
-    const place = { owner: ownerOf(use), resources };
-    if (before?.owner === place.owner && before.resources.length === resources.length)
-      return before;
-    if (before !== undefined) this.release(before);
+  take(use: ConnectionUse, before?: Place): Place {
+    const place = { owner: ownerOf(use), isSession: use.database !== undefined };
+    if (before?.owner === place.owner && before.isSession === place.isSession) return before;
+    this.release(before);
     try {
       this.#makeRoom(place);
     } catch (error) {
@@ -82,18 +80,17 @@ export class ConnectionLimits {
   }
 
   /** Must be called exactly once for each place. */
-  release(place: Place): void {
+  release(place: Place | undefined): void {
+    if (place === undefined) return;
     this.unpark(place);
-    for (const resource of place.resources) this.#held[resource].remove(place.owner);
+    this.#held.remove(place.owner);
+    if (place.isSession) this.#sessions--;
   }
 
-  /**
-   * Offers a place to any client that would otherwise be refused.
-   * @param close ends the connection, and must release the place before it returns
-   */
-  park(place: Place, close: () => void): void {
+  /** Offers a place to any client that would otherwise be refused. */
+  park(place: Place, how: Parked): void {
     const parked = this.#parked.get(place.owner) ?? new Map();
-    this.#parked.set(place.owner, parked.set(place, close));
+    this.#parked.set(place.owner, parked.set(place, how));
   }
 
   unpark(place: Place): void {
@@ -106,37 +103,30 @@ export class ConnectionLimits {
     return limit.isReservedFrom(database) && this.#hasSeveralDatabases();
   }
 
-  #add({ owner, resources }: Place): void {
-    for (const resource of resources) this.#held[resource].add(owner);
+  #add({ isSession, owner }: Place): void {
+    this.#held.add(owner);
+    if (isSession) this.#sessions++;
   }
 
   #makeRoom(place: Place): void {
     for (let refusal = this.#refusalOf(place); refusal; refusal = this.#refusalOf(place)) {
       const [ofAnyone] = refusal === 'tooManyToDatabase' ? [] : this.#parked.values();
-      const [oldest] = this.#parked.get(place.owner) ?? ofAnyone ?? [];
-      if (oldest === undefined) throw DqliteError.of(refusal);
-      const [parked, close] = oldest;
-      this.unpark(parked);
-      close();
+      const offered = [...(this.#parked.get(place.owner) ?? ofAnyone ?? [])];
+      const first = offered.find(([, { hasState }]) => !hasState) ?? offered[0];
+      if (first === undefined) throw DqliteError.of(refusal);
+      this.unpark(first[0]);
+      first[1].close();
     }
   }
 
-  #refusalOf({ owner, resources }: Place): Refusal | undefined {
-    const { session, socket } = this.#held;
-    const needsSession = resources.includes('session');
-    // The listener has the hard limit on sockets, since it must also let other servers in.
-    if (needsSession && session.isFull) return 'tooManyConnections';
+  #refusalOf({ isSession, owner }: Place): Refusal | undefined {
+    const held = this.#held;
+    // The listener has the hard limit on descriptors, since it must also let other servers in.
+    if (isSession && this.#sessions >= this.#limit) return 'tooManyConnections';
     if (owner === anyDatabase) return undefined;
-    // The request may continue a session that has no socket, perhaps to commit its transaction.
-    if (!needsSession && socket.heldBy(owner) < session.heldBy(owner)) return undefined;
-    const ownLimit = this.#limitOf(owner);
-    for (const resource of resources) {
-      const held = this.#held[resource];
-      if (held.heldBy(owner) >= ownLimit) return 'tooManyToDatabase';
-      if (this.isReserved(held, owner))
-        return held.isFull ? 'tooManyConnections' : 'connectionsReserved';
-    }
-    return undefined;
+    if (held.heldBy(owner) >= this.#limitOf(owner)) return 'tooManyToDatabase';
+    if (!this.isReserved(held, owner)) return undefined;
+    return held.isFull ? 'tooManyConnections' : 'connectionsReserved';
   }
 
   #limitOf(owner: string): number {

@@ -7,6 +7,7 @@ import type { RowFormat } from '../../protocol/row-writer.ts';
 import type { Fork } from '../../replica/fork.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
+import { ConnectionSession } from '../../sql/connection-session.ts';
 import type { Connection, Engine } from '../../sql/engine.ts';
 import type { SqlThreads } from '../../sql/thread/sql-threads.ts';
 import { TouchedPages } from '../../vfs/versions/touched-pages.ts';
@@ -75,7 +76,7 @@ export class OpenDatabase {
   readonly #shared: Shared;
   readonly #machine: SqlStateMachine;
   readonly #driversQuoteStrings: boolean;
-  readonly #isMaintenance: () => boolean;
+  readonly #options: OpenOptions;
   readonly #term: Term | undefined;
   readonly #common: SharedDatabase;
   readonly #writeAccess: WriteAccess;
@@ -120,10 +121,7 @@ export class OpenDatabase {
       connectionPool.take(replica, 'session') ?? connectionPool.open(engine, replica, 'session');
     const { connection, repeated } = pooled;
     connection.readOnlyFor = follows ? 'a follower' : undefined;
-    connection.session.refusalToDrop = options.refusalToDrop;
-    connection.session.dataVersionBase = database.committedVersion;
     connection.onProgress((beforeLongStep) => running.mustStop(beforeLongStep));
-    connection.session.onReplayed = () => running.restartTimeout();
     const proof = shared.proofFor(replica, options);
     const conditions = new ResponseConditions({ connection, replica, proof, task });
     const observer = fork ? undefined : shared.observe?.(() => this.#lifetime, connection);
@@ -147,7 +145,6 @@ export class OpenDatabase {
         isLost: () => this.lost,
       });
     const writeAccess = createWriteAccess((waitedMs) => observer?.waitedForLock(waitedMs));
-    connection.session.isLockedOut = () => writeAccess.isLockedOut;
     const commits = new Commits({
       machine: fork ?? machine,
       database,
@@ -231,7 +228,7 @@ export class OpenDatabase {
     this.follows = follows;
     this.#machine = machine;
     this.#driversQuoteStrings = shared.driversQuoteStrings;
-    this.#isMaintenance = options.isMaintenance;
+    this.#options = options;
     this.#term = machine.leadingTerm;
     this.replica = replica;
     this.fork = fork;
@@ -243,6 +240,34 @@ export class OpenDatabase {
     this.createWriteAccess = createWriteAccess;
     this.#takeForeignKeyMode();
     common.join();
+    this.beginClient();
+  }
+
+  /** Gives the connection a new `ConnectionSession`, with all its hooks. No transaction may be open. */
+  beginClient(): void {
+    const session = new ConnectionSession();
+    session.dataVersionBase = this.replica.database.committedVersion;
+    session.refusalToDrop = this.#options.refusalToDrop;
+    session.lacksPages = this.#options.lacksPages;
+    session.isLockedOut = () => this.#writeAccess.isLockedOut;
+    session.onReplayed = () => this.running.restartTimeout();
+    this.connection.session = session;
+    this.expireOldSchemas();
+  }
+
+  /** Makes the database's connections reload their schema if a new one might load a different one. */
+  expireOldSchemas(): void {
+    this.#common.readers.renewIfSchemaEdited();
+    this.connection.session.statisticsEpoch = this.#common.readers.statisticsEpoch;
+  }
+
+  /** See `ConnectionPool.park`. */
+  park(continues: boolean, end: () => void): void {
+    this.#shared.connectionPool.park(this.replica, this.#pooled, continues, end);
+  }
+
+  unpark(): void {
+    this.#shared.connectionPool.unpark(this.#pooled);
   }
 
   /** True if the client has an open transaction, including an external one. */
@@ -312,7 +337,7 @@ export class OpenDatabase {
     const settings = this.#machine.settings.of(this.name);
     if (isPooled && !this.transaction.isOpen) this.#configuredFor = undefined;
     this.followName();
-    this.connection.session.isMaintenance = this.#isMaintenance();
+    this.connection.session.isMaintenance = this.#options.isMaintenance();
     this.applyStatementSettings(settings);
     const { access, maxBytes } = settings;
     this.replica.database.maxPages = maxBytes && Math.floor(maxBytes / pageBytes);
@@ -408,12 +433,14 @@ export class OpenDatabase {
 
   /** Rolls back any open transaction and frees all resources. */
   close(): void {
+    this.unpark();
     this.#pooled.close();
     this.#release();
   }
 
   /** Like `close`, but leaves the SQL connection to the next session if possible. No request may be in flight. */
   leave(): void {
+    this.unpark();
     const isAtRest = this.transaction.state.kind === 'none' && this.external === undefined;
     if (isAtRest) this.#shared.connectionPool.giveBack(this.replica, this.#pooled);
     else this.#pooled.close();

@@ -17,6 +17,8 @@ export interface OpenOptions {
   readonly isMaintenance: () => boolean;
   /** See `ConnectionSession.refusalToDrop`. */
   readonly refusalToDrop: Connection['session']['refusalToDrop'];
+  /** See `ConnectionSession.lacksPages`. */
+  readonly lacksPages: () => boolean;
   /** Called before a transaction that creates or drops the database is proposed. */
   readonly onNamePassing: (isDrop: boolean) => void;
   /**

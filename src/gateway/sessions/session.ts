@@ -51,7 +51,7 @@ export interface SessionEvents {
   requestEnded(): void;
   /** See `Session.admit`. */
   admit(session: Session, use: ConnectionUse): void;
-  /** See `Session.setParked`. */
+  /** See `Session.park`. */
   setParked(session: Session, isParked: boolean): void;
   ended(session: Session): void;
 }
@@ -94,6 +94,7 @@ export class Session implements MemoryHolder, Requester {
   #database: OpenDatabase | undefined;
   #administers = false;
   #isParked = false;
+  #awaitsNewClient = false;
   /** See `openFlag.adHoc`. */
   isAdHoc = false;
   /** True if the previous `enforceAccess` found a request that the client may no longer make. */
@@ -269,6 +270,7 @@ export class Session implements MemoryHolder, Requester {
       isMaintenance: () =>
         administers && !this.isAdHoc && manages(this.identity, importTargetOf(name) ?? name),
       refusalToDrop: () => this.#announceDrop(name),
+      lacksPages: () => lacksPages(this.identity, name),
       onNamePassing: (isDrop) =>
         isDrop ? beforeDrop(this, name) : dropScratchOf(this.shared, name),
       requester: this,
@@ -279,7 +281,6 @@ export class Session implements MemoryHolder, Requester {
     });
     this.#administers = administers;
     this.#database.restrict(readOnlyFor);
-    this.#database.connection.session.lacksPages = () => lacksPages(this.identity, name);
   }
 
   /**
@@ -292,11 +293,29 @@ export class Session implements MemoryHolder, Requester {
     this.input.admit();
   }
 
-  /** A parked session is in a pool without a client, and ends if a client needs its place. */
-  setParked(isParked: boolean): void {
-    if (isParked === this.#isParked) return;
-    this.#isParked = isParked;
-    this.#events.setParked(this, isParked);
+  /**
+   * Marks the session as idle until its next request. It may end meanwhile: a remote one if a client
+   * needs its place, and an in-process one if the pool of connections does not keep it.
+   * @param continues false if that request will come from another client of a front end
+   */
+  park(continues: boolean): void {
+    this.#isParked = true;
+    this.#awaitsNewClient = !continues && this.#database?.inTransaction !== true;
+    this.#events.setParked(this, true);
+    if (this.output.isInProcess !== true) return;
+    this.#database?.park(continues, () => {
+      this.closeDatabase();
+      this.end();
+    });
+  }
+
+  /** Called before each request. */
+  unpark(): void {
+    if (!this.#isParked) return;
+    this.#isParked = false;
+    this.#events.setParked(this, false);
+    this.#database?.unpark();
+    if (this.#awaitsNewClient) this.#database?.beginClient();
   }
 
   /** Frees the idle connections that the session keeps, if its database has been dropped. */
@@ -347,6 +366,7 @@ export class Session implements MemoryHolder, Requester {
       // the client's token, or passed the name on to another database.
       checkDatabase(this.identity, open.name, this.accessTo(open.name));
       open.followName();
+      open.expireOldSchemas();
       return open.applyStatementSettings();
     }
     if (machine.leadershipPending) {

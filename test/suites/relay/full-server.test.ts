@@ -76,20 +76,21 @@ t.test('a full cluster behind HAProxy refuses only new clients', needsHaproxy, a
   t.notMatch(first.log(), /DOWN/);
   for (const session of sessions) session.close();
 
-  await t.test('the streams that fill a follower go on when it becomes the leader', async (t) => {
-    const streams = Array.from(
-      { length: limit + 1 },
-      () => new LibsqlStream(`http://${follower.address}/app`),
-    );
-    const count = 'SELECT count(*) FROM t';
-    const refused = streams.pop();
-    for (const one of streams) t.ok((await one.execute(count)).rows);
-    await t.rejects(refused.execute(count), /^503 .*see --max-connections/);
-    const transfer = ['cluster', 'transfer', follower.address, '-s', leader.address];
-    t.match(await dqlited(transfer), { code: 0 });
-    for (const one of streams)
-      t.match(await one.execute('INSERT INTO t VALUES (2)'), { affected_row_count: 1 });
-  });
+  await t.test(
+    'idle streams leave a follower room, and go on when it becomes the leader',
+    async (t) => {
+      const streams = Array.from(
+        { length: 2 * limit },
+        () => new LibsqlStream(`http://${follower.address}/app`),
+      );
+      const count = 'SELECT count(*) FROM t';
+      for (const one of streams) t.ok((await one.execute(count)).rows);
+      const transfer = ['cluster', 'transfer', follower.address, '-s', leader.address];
+      t.match(await dqlited(transfer), { code: 0 });
+      for (const one of streams)
+        t.match(await one.execute('INSERT INTO t VALUES (2)'), { affected_row_count: 1 });
+    },
+  );
 });
 
 t.test('a follower that relays every session still relays admin requests', async (t) => {

@@ -61,8 +61,7 @@ export interface LibsqlDependencies {
  * `/NAME`, or `/db/NAME`, which works for every name.
  */
 export function libsqlRoutes(deps: LibsqlDependencies): readonly Route[] {
-  const { clientMemory, limits, server } = deps.gateway.shared;
-  const streams = new Streams(deps.sessions, server.id, clientMemory, limits);
+  const streams = new Streams(deps.sessions, deps.gateway);
   const pipeline =
     (version: number) =>
     (exchange: Exchange): Promise<void> =>
@@ -76,15 +75,16 @@ export function libsqlRoutes(deps: LibsqlDependencies): readonly Route[] {
     needs: 'login',
     handle: (exchange) => serveOnce(exchange, type, streams, deps),
   });
+  const streamed = { method: 'POST', needs: 'login', hasStreams: true } as const;
   return mountUnderDatabases([
     { method: 'GET', path: '/v1', allowsDatabaseName: true, needs: 'login', handle: spoken },
     { method: 'GET', path: '/v2', needs: 'login', handle: spoken },
     { method: 'GET', path: '/v3', needs: 'login', handle: spoken },
     once('execute'),
     once('batch'),
-    { method: 'POST', path: '/v2/pipeline', needs: 'login', handle: pipeline(2) },
-    { method: 'POST', path: '/v3/pipeline', needs: 'login', handle: pipeline(3) },
-    { method: 'POST', path: '/v3/cursor', needs: 'login', handle: cursor },
+    { ...streamed, path: '/v2/pipeline', handle: pipeline(2) },
+    { ...streamed, path: '/v3/pipeline', handle: pipeline(3) },
+    { ...streamed, path: '/v3/cursor', handle: cursor },
   ]);
 }
 
@@ -127,6 +127,7 @@ async function serveOnce(
 ): Promise<void> {
   const { memory } = exchange;
   const opening = await openingOf(exchange, deps);
+  exchange.admit(opening.database);
   const body = fieldsOf(await parseJson(await exchange.body(), memory), 'the body');
   const stream = streams.take(opening, null);
   const { session } = stream;
@@ -160,12 +161,12 @@ async function servePipeline(
   const body = await ownBody(exchange, opening, streams, deps);
   if (body === undefined) return;
   const requests = listOf(body.requests, 'requests');
-  const accepted = freshnessOf(exchange);
   const returned = streams.untilReturned(opening, body.baton);
   if (returned !== undefined) await returned;
-  const stream = takeStream(exchange, streams, opening, body.baton);
+  // Drivers close a stream in the background, while they already use the next one.
+  const onlyCloses = requests.every((request) => (request as Fields | null)?.type === 'close');
+  const stream = takeStream(exchange, streams, opening, body.baton, !onlyCloses);
   stream.session.isEarlyHrana = version < 3;
-  stream.session.beginRequest(accepted);
   const { memory } = exchange;
   const size = new ResponseSize(maxResponseBytes, memory);
   const results = await whileConnected(exchange, stream.session, () =>
@@ -196,14 +197,12 @@ async function serveCursor(
   const body = await ownBody(exchange, opening, streams, deps);
   if (body === undefined) return;
   const { baton: given, batch } = body;
-  const accepted = freshnessOf(exchange);
   await streams.untilReturned(opening, given);
   const stream = takeStream(exchange, streams, opening, given);
   const { session } = stream;
   const steps = await inSlices(stepsFrom(batch, stream.texts, memory)).catch(
     closing(streams, stream),
   );
-  session.beginRequest(accepted);
   const id = streams.newId();
   const isRead = steps.every(({ statement }) => onlyReads(statement.sql));
   // A long response sends the baton (the token for the stream's next request) before the batch has
@@ -239,14 +238,26 @@ async function serveCursor(
   lines.end();
 }
 
-/** @throws HttpError */
+/**
+ * Begins a request on a stream. The request needs room unless the stream still has its place.
+ * @throws HttpError
+ */
 function takeStream(
   exchange: Exchange,
   streams: Streams,
   opening: SessionTarget,
   baton: unknown,
+  isUse = true,
 ): Stream {
+  const accepted = freshnessOf(exchange);
   const stream = streams.take(opening, baton);
+  stream.session.beginRequest(accepted);
+  try {
+    if (isUse && stream.place === undefined) exchange.admit(opening.database);
+    streams.seat(stream, exchange.handOver());
+  } catch (error) {
+    stream.session.refuse(error as Error);
+  }
   stream.disconnect = () =>
     exchange.abort(aborted("another request has used this request's baton"));
   return stream;

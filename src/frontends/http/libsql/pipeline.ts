@@ -1,6 +1,7 @@
 import { mayBegin } from '../../../base/sql-kinds.ts';
 import { isSingle } from '../../../base/sql-statements.ts';
 import { enclosed, joined, type Text } from '../../../formats/long-text.ts';
+import type { Place } from '../../../gateway/sessions/connection-limits.ts';
 import { noParameters } from '../../../protocol/parameters.ts';
 import { syncOrInSlices, type Work } from '../../../runtime/slices/time-slice.ts';
 import { memoryOf } from '../../forwarding/bound-statement.ts';
@@ -28,6 +29,8 @@ export interface Stream {
   readonly texts: StoredTexts;
   /** Whether the client has closed the stream. */
   closed: boolean;
+  /** Held during a request or a transaction, and parked while only temporary tables remain. */
+  place?: Place | undefined;
   /** The id of the baton that the stream's latest request presented. */
   usedBaton?: string;
   /** Closes the connection of the stream's latest request. Set until the stream is parked. */

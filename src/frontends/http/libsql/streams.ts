@@ -2,8 +2,10 @@ import { randomBytes } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
 import type { ServerId } from '../../../base/ids.ts';
 import { hasNoAccess, holderKey } from '../../../gateway/access/access.ts';
+import type { Gateway } from '../../../gateway/gateway.ts';
 import type { SessionLimits } from '../../../gateway/ports/limits.ts';
 import type { ClientMemory } from '../../../gateway/sessions/client-memory.ts';
+import type { ConnectionLimits, Place } from '../../../gateway/sessions/connection-limits.ts';
 import { ClientSession } from '../../forwarding/client-session.ts';
 import type { SessionTarget } from '../../forwarding/idle-sessions.ts';
 import type { Sessions } from '../../forwarding/sessions.ts';
@@ -65,6 +67,7 @@ export class Streams {
   readonly #serverId: ServerId;
   readonly #memory: ClientMemory;
   readonly #limits: SessionLimits;
+  readonly #connections: ConnectionLimits;
   /**
    * The idle streams, and the streams that a cursor is still using. Both maps are keyed by baton
    * id, oldest first.
@@ -87,11 +90,12 @@ export class Streams {
   readonly #byUsedBaton = new Map<string, Stream>();
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(sessions: Sessions, serverId: ServerId, memory: ClientMemory, limits: SessionLimits) {
-    this.#limits = limits;
-    this.#memory = memory;
+  constructor(sessions: Sessions, { connections, shared }: Gateway) {
+    this.#connections = connections;
+    this.#limits = shared.limits;
+    this.#memory = shared.clientMemory;
     this.#sessions = sessions;
-    this.#serverId = serverId;
+    this.#serverId = shared.server.id;
   }
 
   /**
@@ -149,7 +153,14 @@ export class Streams {
     this.#byUsedBaton.delete(stream.usedBaton ?? '');
     this.#byUsedBaton.set(id, stream);
     stream.usedBaton = id;
+    if (stream.place !== undefined) this.#connections.unpark(stream.place);
     return stream;
+  }
+
+  /** Gives a stream the place of its request, unless it has one. */
+  seat(stream: Stream, place: Place | undefined): void {
+    if (stream.place === undefined) stream.place = place;
+    else this.#connections.release(place);
   }
 
   /**
@@ -159,6 +170,7 @@ export class Streams {
    */
   abandon(stream: Stream): void {
     if (stream.disconnect === undefined) {
+      if (stream.session.inTransaction) this.#releasePlace(stream);
       stream.session.abandonTransaction();
       return;
     }
@@ -169,7 +181,9 @@ export class Streams {
   }
 
   /** Rolls back the stream's transaction and frees its memory. */
-  close({ session, texts, usedBaton = '' }: Stream): void {
+  close(stream: Stream): void {
+    const { session, texts, usedBaton = '' } = stream;
+    this.#releasePlace(stream);
     this.#byUsedBaton.delete(usedBaton);
     session.close();
     texts.clear();
@@ -190,6 +204,7 @@ export class Streams {
     const id = known ?? this.newId();
     const baton = given ?? this.batonOf(stream, id);
     this.#waiting.set(id, { stream, since: performance.now() });
+    if (!stream.session.inTransaction) this.#park(stream, id);
     if (baton !== id) this.#spare.add(id);
     const [oldest = ''] = this.#spare;
     if (this.#spare.size > maxSpare) this.#release(oldest);
@@ -209,6 +224,19 @@ export class Streams {
     const state = session.portableState;
     const content = state && packContent(session.opening, { state, texts: texts.all });
     return content === undefined ? id : `${id}.${content}`;
+  }
+
+  /** HTTP gives no sign that a client is done, so an idle stream must not keep others out. */
+  #park(stream: Stream, id: string): void {
+    const { place, session } = stream;
+    session.park();
+    if (place === undefined || session.portableState !== undefined) this.#releasePlace(stream);
+    else this.#connections.park(place, { close: () => this.#release(id), hasState: true });
+  }
+
+  #releasePlace(stream: Stream): void {
+    this.#connections.release(stream.place);
+    stream.place = undefined;
   }
 
   #open(opening: SessionTarget): Stream {
@@ -269,7 +297,7 @@ export class Streams {
 
 /** Returns the error for a request whose stream no longer exists. */
 export function expired(): HttpError {
-  const message = `the stream has ended: its client was silent for ${idleTimeoutMs / 1000} s (or for --idle-transaction-timeout, if that is set) or missed a response, or its server has ended; an open transaction was rolled back`;
+  const message = `the stream has ended: its client was silent for ${idleTimeoutMs / 1000} s (or for --idle-transaction-timeout, if that is set) or missed a response, or its server has ended or needed its place for another client; an open transaction was rolled back`;
   return new HttpError(400, 'STREAM_EXPIRED', message);
 }
 

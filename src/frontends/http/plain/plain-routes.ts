@@ -46,6 +46,7 @@ async function serveSql(exchange: Exchange, deps: PlainDependencies): Promise<vo
     throw malformed('name a database: in the path, like /app, or in the header x-namespace');
   }
   const opening = named ?? (await deps.defaultOpening(identity).catch(rethrowForLibsql));
+  if (names.database === undefined) exchange.admit(opening.database);
   const format: ResultFormat = statements.isLibsql ? 'libsql' : rowFormat;
   const type = contentTypes[statements.isLibsql ? 'json' : rowFormat];
   const accepted = freshnessOf(exchange);

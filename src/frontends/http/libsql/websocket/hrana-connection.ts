@@ -28,7 +28,7 @@ import { actionOf } from '../pipeline.ts';
 import { StoredTexts } from '../stored-texts.ts';
 import { FetchedCursor } from './fetched-cursor.ts';
 import { closeCode, type MessageSocket, type MessageUser } from './message-socket.ts';
-import { QueuedStream } from './queued-stream.ts';
+import { QueuedStream, type StreamOwner } from './queued-stream.ts';
 
 /**
  * The maximum number of streams per WebSocket, as documented in docs/reference/http.md. Each stream has at
@@ -60,7 +60,7 @@ interface Reply {
  * Implements the libSQL protocol on one WebSocket: the login, the streams, their cursors, and the
  * stored SQL that all streams share.
  */
-export class HranaConnection implements MessageUser {
+export class HranaConnection implements MessageUser, StreamOwner {
   readonly #socket: MessageSocket;
   readonly #target: HranaTarget;
   readonly #deps: LibsqlDependencies;
@@ -82,8 +82,9 @@ export class HranaConnection implements MessageUser {
   #identity: Identity | undefined;
   /** Known once the client has logged in. */
   #database = '';
-  /** Taken when the client logs in. */
-  #place: Place | undefined;
+  /** One place for each stream in use. The first is taken when the client logs in, and is kept. */
+  readonly #places: Place[] = [];
+  #streamsInUse = 0;
   #isClosed = false;
 
   constructor(socket: MessageSocket, target: HranaTarget, deps: LibsqlDependencies) {
@@ -108,7 +109,7 @@ export class HranaConnection implements MessageUser {
     if (message.type === 'hello') return { response: await this.#hello(message) };
     if (message.type !== 'request') throw malformed(`unknown message type ${shown(message.type)}`);
     if (this.#identity === undefined) throw malformed('the first message must be hello');
-    if (this.#closeIfAccessLost()) return { response: '' };
+    if (this.closeIfAccessLost()) return { response: '' };
     const id = idIn(message, 'request_id');
     const begun = this.#begin(fieldsOf(message.request, 'a request'), this.#identity, memory);
     const response = begun
@@ -124,7 +125,7 @@ export class HranaConnection implements MessageUser {
 
   tick(): void {
     const identity = this.#identity;
-    if (identity === undefined || this.#closeIfAccessLost()) return;
+    if (identity === undefined || this.closeIfAccessLost()) return;
     for (const stream of this.#streams.values()) stream.followLogin(identity);
   }
 
@@ -132,7 +133,7 @@ export class HranaConnection implements MessageUser {
    * Closes the connection if the login is no longer valid, and returns true if so. Closing aborts
    * all streams, so no further request runs.
    */
-  #closeIfAccessLost(): boolean {
+  closeIfAccessLost(): boolean {
     const login = this.#login;
     if (login === undefined || !hasNoAccess(login)) return false;
     this.#socket.close(closeCode.policy, accessDeniedError(login).message);
@@ -141,8 +142,7 @@ export class HranaConnection implements MessageUser {
 
   closed(): void {
     this.#isClosed = true;
-    if (this.#place !== undefined) this.#deps.gateway.connections.release(this.#place);
-    this.#place = undefined;
+    for (const place of this.#places.splice(0)) this.#deps.gateway.connections.release(place);
     for (const stream of [...this.#streams.values(), ...this.#closing]) stream.abort();
     this.#streams.clear();
     this.#texts.clear();
@@ -158,9 +158,8 @@ export class HranaConnection implements MessageUser {
           ? await this.#deps.defaultOpening(identity)
           : openingFor(identity, database);
       if (this.#isClosed) return '';
-      const use = { identity, database: nameOfText(opening.database) };
-      this.#place ??= this.#deps.gateway.connections.take(use, ['socket']);
       this.#database = opening.database;
+      if (this.#places.length === 0) this.#takePlace(identity);
       this.#login = identity;
       this.#identity = renewable(identity);
       return '{"type":"hello_ok"}';
@@ -237,7 +236,21 @@ export class HranaConnection implements MessageUser {
     const { accepted } = this.#target;
     const session = new ClientSession(this.#deps.sessions, { database: this.#database, identity });
     session.isEarlyHrana = this.#target.protocol !== 'hrana3';
-    this.#streams.set(id, new QueuedStream(session, accepted, () => this.#closeIfAccessLost()));
+    this.#streams.set(id, new QueuedStream(session, accepted, this));
+  }
+
+  admit(identity: Identity): void {
+    if (this.#streamsInUse > 0 && !this.#isClosed) this.#takePlace(identity);
+    this.#streamsInUse++;
+  }
+
+  release(): void {
+    if (--this.#streamsInUse > 0) this.#deps.gateway.connections.release(this.#places.pop());
+  }
+
+  #takePlace(identity: Identity): void {
+    const use = { identity, database: nameOfText(this.#database) };
+    this.#places.push(this.#deps.gateway.connections.take(use));
   }
 
   async #closeStream(id: number): Promise<void> {

@@ -102,6 +102,8 @@ export class MessageSocket implements Upgraded {
     }
     // On an error, the library closes the connection and sends the reason to the client.
     webSocket.on('error', () => this.#end());
+    // The client may reconnect as soon as its close frame has been answered.
+    socket.once('finish', () => this.#end());
     webSocket.on('close', () => {
       this.#end();
       this.#arriving.close();

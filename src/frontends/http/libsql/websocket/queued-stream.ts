@@ -5,11 +5,21 @@ import { nameOfText } from '../../../../protocol/kinds.ts';
 import type { ClientSession } from '../../../forwarding/client-session.ts';
 import type { FetchedCursor } from './fetched-cursor.ts';
 
+/** The WebSocket of a stream. */
+export interface StreamOwner {
+  /** Aborts the streams if the login is no longer valid. */
+  closeIfAccessLost(): void;
+  /** Counts a stream as in use until `release`, or throws a `DqliteError` if there is no room. */
+  admit(identity: Identity): void;
+  release(): void;
+}
+
 /** A stream on a WebSocket. The client may pipeline requests, which run in order. */
 export class QueuedStream {
   readonly session: ClientSession;
   readonly #accepted: Freshness;
-  readonly #checkLogin: () => void;
+  readonly #owner: StreamOwner;
+  #isInUse = false;
   #cursor: FetchedCursor | undefined;
   /** All cursors, including those that are still closing. */
   readonly #cursors = new Set<FetchedCursor>();
@@ -18,12 +28,8 @@ export class QueuedStream {
   #isClosing = false;
   #onEnqueue: (() => void) | undefined;
 
-  /**
-   * @param checkLogin called before each request. It aborts the stream if the login is no longer
-   * valid
-   */
-  constructor(session: ClientSession, accepted: Freshness, checkLogin: () => void) {
-    this.#checkLogin = checkLogin;
+  constructor(session: ClientSession, accepted: Freshness, owner: StreamOwner) {
+    this.#owner = owner;
     this.session = session;
     this.#accepted = accepted;
   }
@@ -56,9 +62,15 @@ export class QueuedStream {
     // a leader, the statements pipelined behind it would run outside the transaction.
     const hasHeardAll = this.#queued === 0;
     return this.#enqueue(() => {
-      this.#checkLogin();
+      this.#owner.closeIfAccessLost();
       if (hasHeardAll) this.session.beginRequest(this.#accepted);
       this.#changeTo(identity);
+      try {
+        if (!this.#isInUse) this.#owner.admit(identity);
+        this.#isInUse = true;
+      } catch (error) {
+        this.session.refuse(error as Error);
+      }
       return work();
     });
   }
@@ -131,8 +143,16 @@ export class QueuedStream {
       try {
         return await work();
       } finally {
-        this.#queued--;
+        if (--this.#queued === 0) this.#rest();
       }
     });
+  }
+
+  /** Between requests, a stream is in use only while it has a transaction or temporary tables. */
+  #rest(): void {
+    if (!this.#isInUse || (!this.#isClosing && this.session.portableState === undefined)) return;
+    this.#isInUse = false;
+    this.session.park();
+    this.#owner.release();
   }
 }

@@ -31,8 +31,8 @@ export function webSocketRoutes(deps: LibsqlDependencies, logger: Logger): reado
     }
     const database = deps.databaseOf(upgrade);
     // The client takes its place when it logs in, which is too late for an HTTP status.
-    const use = { identity: anybody, database: database && nameOfText(database) };
-    deps.gateway.connections.check(use, ['socket', 'session']);
+    const use = { identity: anybody, database: nameOfText(database ?? '') };
+    deps.gateway.connections.release(deps.gateway.connections.take(use));
     const accepted = freshnessOf({
       request,
       query: new URLSearchParams(request.url?.split('?')[1]),
