@@ -137,7 +137,7 @@ t.test('a drop closes the idle connections of its database, and no others', asyn
   const { harness, old, other } = await start('none');
   await (await harness.open('neighbor')).exec(users);
   for (const name of ['test.db', 'neighbor']) (await harness.open(name)).session.close();
-  old.session.session.setParked(true);
+  old.session.session.park(false);
   const { connectionPool } = harness.gateway.shared;
   t.equal(connectionPool.size, 2);
   await other.exec(drop);
