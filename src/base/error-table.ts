@@ -172,7 +172,7 @@ const ownErrors = {
   dropAffectsRows: {
     wire: 1,
     message: 'DROP TABLE would delete or change rows of other tables',
-    doc: 'Other tables have foreign keys to this table, so [nothing was dropped](compatibility.md#tables-that-are-being-rebuilt). On the same connection, run `PRAGMA foreign_keys=OFF` to drop the table and keep their rows, or `PRAGMA foreign_keys=ON` to drop it and run their ON DELETE actions.',
+    doc: 'Other tables have foreign keys to the dropped table, so [the statement or its whole transaction was rolled back](compatibility.md#drops-that-affect-other-tables). To keep their rows, run `PRAGMA foreign_keys=OFF` on the same connection, outside a transaction. To run their ON DELETE actions, run `PRAGMA foreign_keys=ON` before the DROP, inside or outside the transaction.',
   },
   notADatabase: {
     wire: 26,

@@ -6,8 +6,8 @@
 export const keepChildRowsHint = '/*dqlited:keep-child-rows*/';
 
 /**
- * Put in front of a COMMIT, this makes it fail if a DROP TABLE has affected the rows of a table that
- * remains. It marks a transaction that the client has not written itself.
+ * Marks the COMMIT of a transaction that the user has not written. Only a leader of 0.9.0 needs it,
+ * which would otherwise commit a DROP TABLE that has affected the rows of other tables.
  */
 export const refuseLostRowsHint = '/*dqlited:refuse-lost-rows*/';
 
@@ -25,7 +25,7 @@ export const meteredHint = '/*dqlited:metered*/';
 
 /** Returns true if `hint` is among the hints at the start of the statement at `offset`. */
 export function hasHint(sql: Uint8Array, offset: number, hint: string): boolean {
-  const hints = [keepChildRowsHint, refuseLostRowsHint, meteredHint, internalHint];
+  const hints = [keepChildRowsHint, meteredHint, internalHint];
   for (let at = offset, left = hints.length; left > 0; left--) {
     const next = hints.find((one) => startsWith(sql, at, one));
     if (next === undefined) break;

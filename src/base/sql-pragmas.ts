@@ -117,6 +117,13 @@ export const pragmaTable: Readonly<Record<string, PragmaTraits>> = {
 };
 
 /**
+ * Another name for `foreign_keys`, under which a new value also takes effect inside a transaction.
+ * The value `default` is that of the database's setting. `dqlited migrate` relies on this pragma doing
+ * nothing where it is unknown, as on C dqlite and on 0.9.0.
+ */
+export const switchKeysPragma = 'dqlited_foreign_keys';
+
+/**
  * Looks up a pragma by its lower-case name. An unknown one counts as a setting, which is the safe
  * assumption for a client whose server has a newer SQLite.
  */

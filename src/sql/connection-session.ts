@@ -32,6 +32,8 @@ export class ConnectionSession {
   readonly insertedTables = new Set<string>();
   /** True if `max-size` does not bound the temporary tables. See `openFlag.administers`. */
   isMaintenance = false;
+  /** True for dqlite's Go and Python drivers, whose programs expect what C dqlite does. */
+  isDqliteDriver = false;
   /** Set when a stand-in for foreign code stops a statement. The executor resets it. */
   hasReachedForeignCode = false;
   /** Returns true if the client's direct edits of the schema are checked. See `editSchema`. */

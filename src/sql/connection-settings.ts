@@ -1,6 +1,6 @@
 import { pragmaOf } from '../base/sql-kinds.ts';
 import { quotedName, quotedText } from '../base/sql-names.ts';
-import { pragmaTraits } from '../base/sql-pragmas.ts';
+import { pragmaTraits, switchKeysPragma } from '../base/sql-pragmas.ts';
 
 /** The PRAGMA statements that reproduce a connection's settings on a new connection. */
 export type Settings = readonly string[];
@@ -68,15 +68,16 @@ export class ConnectionSettings {
   set(name: string, given: string, named?: string): void {
     const schema = neededSchema(name, named);
     const target = targetOf(name, schema);
-    const isKnown = this.#byTarget.has(target) || this.#byTarget.size < maxSettings;
+    const key = name === switchKeysPragma ? 'foreign_keys' : target;
+    const isKnown = this.#byTarget.has(key) || this.#byTarget.size < maxSettings;
     if (!isKnown || target.length > maxLength || !/^\w+$/.test(name)) return;
     if (schema === undefined && pragmaTraits(name).perDatabase === 'allByDefault') {
       this.#deleteIf((one) => one.name === name && one.schema !== undefined);
     }
     const argument = given.slice(0, maxLength);
-    if (this.#byTarget.get(target)?.argument === argument) return;
     const sql = `PRAGMA ${target}=${quotedText(argument)}`;
-    this.#byTarget.set(target, { name, schema, argument, sql });
+    if (this.#byTarget.get(key)?.sql === sql) return;
+    this.#byTarget.set(key, { name, schema, argument, sql });
     this.#list();
   }
 

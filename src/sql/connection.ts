@@ -3,6 +3,7 @@ import { DqliteError } from '../base/errors.ts';
 import { replacedPragma } from '../base/missing-sql.ts';
 import { endOfBeginConcurrent, firstKeyword, leadingTokens, pragmaOf } from '../base/sql-kinds.ts';
 import { quotedName } from '../base/sql-names.ts';
+import { isOn, switchKeysPragma } from '../base/sql-pragmas.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { Concurrent, MainFile } from '../vfs/files/main-file.ts';
 import type { PagedDatabase, SpeculativeTransaction } from '../vfs/files/paged-database.ts';
@@ -274,6 +275,10 @@ export class SqliteConnection implements CoreConnection {
     if (call.name === quotingPragma && call.argument !== undefined) {
       applyQuotingRule(this);
       return true;
+    }
+    if (call.name === switchKeysPragma && call.argument !== undefined) {
+      const isDefault = call.argument === 'default';
+      enforceForeignKeys(this, isDefault ? this.foreignKeyMode !== 'off' : isOn(call.argument));
     }
     // For a client that may only read, more tables to check could only make the pragma fail.
     if (call.name === 'optimize' && !this.file.readOnly)

@@ -10,6 +10,7 @@ import {
   transactionControlOf,
 } from '../base/sql-kinds.ts';
 import { outcomesTable } from '../base/sql-names.ts';
+import { isOn } from '../base/sql-pragmas.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import { type PackedRows, RowShape } from '../protocol/row-writer.ts';
 import type { Writer } from '../protocol/words.ts';
@@ -26,12 +27,7 @@ import { endHiddenStatements, isLikePragma } from './like-pragma.ts';
 import { withStoredStrings } from './quoted-strings.ts';
 import { isRecording, runRecorded } from './rebuild/provisional-drops.ts';
 import { type Binding, type SchemaChange, schemaChangeOf } from './rebuild/schema-log.ts';
-import {
-  dropTable,
-  finishDrops,
-  refuseLostRows,
-  runInTransaction,
-} from './rebuild/table-rebuild.ts';
+import { dropTable, finishDrops, runInTransaction } from './rebuild/table-rebuild.ts';
 import { tablesRead, tablesVisited } from './rebuild/tables-read.ts';
 import { editSchema } from './schema-edits.ts';
 import {
@@ -116,6 +112,8 @@ export class SqliteStatement implements Statement {
   readonly #changesSchema: boolean;
   /** True if it writes `sqlite_schema` or the schema's version directly. */
   readonly #editsSchema: boolean;
+  /** The value that the statement gives `PRAGMA foreign_keys`, if any. */
+  readonly #wantsKeys: boolean | undefined;
   /** True if, outside a transaction, a step needs nothing but SQLite's own. */
   readonly #isPlain: boolean;
   readonly #stepper: Stepper | undefined;
@@ -189,8 +187,11 @@ export class SqliteStatement implements Statement {
       mayChangeSchema &&
       /^(ALTER|VACUUM)$/.test(firstKeyword(this.#sqlInPlace()) ?? '');
     this.#setsLike = isPragma && isLikePragma(this.sql);
+    const { argument, name } = (isPragma && pragmaOf(this.sql)) || {};
+    this.#wantsKeys =
+      name === 'foreign_keys' && argument !== undefined ? isOn(argument) : undefined;
     this.#changesSchema = connection.uses.changesSchema;
-    const setsVersion = isPragma && pragmaOf(this.sql)?.name === 'schema_version';
+    const setsVersion = name === 'schema_version';
     this.#editsSchema = isClientWrite && (setsVersion || (this.#changesSchema && this.changesRows));
     const refreshes = this.#showsSchema || this.#checksIntegrity || this.analyzes;
     const changesTables = this.#reparsesTables || this.#editsSchema || !!this.schemaChange;
@@ -379,6 +380,7 @@ export class SqliteStatement implements Statement {
   #stepTracked(): boolean {
     if (this.control !== undefined) return this.#stepControl(this.control);
     if (!this.#isTracked()) return this.#run();
+    if (this.#wantsKeys !== undefined) this.#connection.schemaLog.setWantsKeys(this.#wantsKeys);
     this.#filled ??= this.#insertsInto.map((name) => foldCase(textOfName(name)));
     return runInTransaction(this.#connection, this, this.#filled, () => this.#run());
   }
@@ -391,9 +393,9 @@ export class SqliteStatement implements Statement {
     }
     const change = this.schemaChange;
     if (change?.action !== 'drop' || !connection.holds('PRAGMA foreign_keys')) return this.#step();
-    const reports = dropTable(connection, change, this.sql, () => this.#step());
-    if (connection.autocommit) connection.session.dropReports.push(...reports);
-    else connection.schemaLog.addReports(reports);
+    const effects = dropTable(connection, change, this.sql, () => this.#step());
+    if (connection.autocommit) connection.session.dropReports.push(...effects.reports);
+    else connection.schemaLog.addEffects(effects);
     return false;
   }
 
@@ -409,7 +411,6 @@ export class SqliteStatement implements Statement {
     const commits = !autocommit && schemaLog.commits(control);
     if (commits) {
       finishDrops(connection);
-      refuseLostRows(connection, this.sql);
       for (const check of schemaLog.history.checks) check();
     }
     const more = this.#step();

@@ -249,6 +249,8 @@ export class OpenDatabase {
     session.dataVersionBase = this.replica.database.committedVersion;
     session.refusalToDrop = this.#options.refusalToDrop;
     session.lacksPages = this.#options.lacksPages;
+    // The Go and Python drivers ask for none of our row formats.
+    session.isDqliteDriver = this.format === 'declared' || this.format === 'nullable';
     session.isLockedOut = () => this.#writeAccess.isLockedOut;
     session.onReplayed = () => this.running.restartTimeout();
     this.connection.session = session;
@@ -378,16 +380,15 @@ export class OpenDatabase {
    */
   applyStatementSettings(settings = this.#machine.settings.of(this.name)): void {
     const { quotedStrings, statementTimeoutMs } = settings;
-    const { connection, format } = this;
+    const { connection } = this;
     this.running.databaseTimeoutMs = connection.session.isMaintenance
       ? undefined
       : statementTimeoutMs;
     if (this.transaction.isOpen) return;
-    // Programs such as LXD rely on C dqlite's rule. Their drivers ask for none of our row formats.
-    const isDqliteDriver = format === 'declared' || format === 'nullable';
+    // Programs such as LXD rely on C dqlite's rule.
     connection.allowsQuotedStrings =
       quotedStrings === 'auto'
-        ? isDqliteDriver && this.#driversQuoteStrings
+        ? connection.session.isDqliteDriver && this.#driversQuoteStrings
         : quotedStrings === 'on';
   }
 

@@ -10,13 +10,9 @@ import type { PostponedActions } from './schema-log.ts';
 type Link = Pick<ForeignKey, 'child' | 'parent'>;
 
 /** Call this just before parent rows are deleted with foreign keys disabled. */
-export function postpone(
-  connection: CoreConnection,
-  key: ForeignKey,
-  restoredBy: readonly string[] = [],
-): PostponedActions {
+export function postpone(connection: CoreConnection, key: ForeignKey): PostponedActions {
   const spared = orphansOf(connection, keysOf(connection, key));
-  return { child: foldCase(key.child), parent: foldCase(key.parent), restoredBy, spared };
+  return { child: foldCase(key.child), parent: foldCase(key.parent), restoredBy: [], spared };
 }
 
 /** Returns the references that violate these keys, as a JSON array. */
@@ -36,6 +32,7 @@ export function applyActions(
   first: PostponedActions,
   rows: 'all' | 'orphans',
 ): PostponedActions[] {
+  const { isConfirmed = false } = first;
   const queue: PostponedActions[] = [{ ...first, restoredBy: [] }];
   const apply = (key: ForeignKey, spared: string, owed: string): void => {
     const action = deleteActionOf(key);
@@ -44,19 +41,21 @@ export function applyActions(
     const triggers =
       "SELECT 1 FROM main.sqlite_master WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE";
     const parent = runOwn(connection, triggers, key.child).length > 0 ? undefined : key.child;
-    queue.push(...foreignKeys(connection, parent).map((one) => postpone(connection, one)));
+    for (const next of foreignKeys(connection, parent))
+      queue.push({ ...postpone(connection, next), isConfirmed });
     const write = `${action} WHERE ${referenceOf(key)} IN (${owed})`;
     withoutForeignKeys(connection, () => runOwn(connection, write, spared));
   };
   const counts = connection.counts();
-  const reports = reportActions(connection, first.parent, () => {
+  const restoredBy = rows === 'all' ? first.restoredBy : [];
+  const effects = reportActions(connection, { ...first, restoredBy }, () => {
     for (const [index, actions] of queue.entries()) {
       for (const key of keysOf(connection, actions))
         apply(key, actions.spared, owedRows(key, index === 0 ? rows : 'orphans'));
     }
   });
   connection.setCounts(counts);
-  connection.schemaLog.addReports(reports);
+  connection.schemaLog.addEffects(effects);
   return queue;
 }
 

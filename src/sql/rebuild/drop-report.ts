@@ -1,9 +1,9 @@
-import { isSameName } from '../../base/sql-kinds.ts';
+import { foldCase, isSameName } from '../../base/sql-kinds.ts';
 import { quotedName } from '../../base/sql-names.ts';
-import type { DropReport } from '../engine.ts';
 import type { CoreConnection } from '../engines/core.ts';
 import { childRows, deleteActionOf, type ForeignKey, foreignKeys } from '../foreign-keys.ts';
 import { runOwn } from '../own-sql.ts';
+import type { DropEffects, PostponedActions } from './schema-log.ts';
 
 /**
  * Calls `drop`, which runs the ON DELETE actions of a table, and counts the rows that they delete or
@@ -11,13 +11,13 @@ import { runOwn } from '../own-sql.ts';
  */
 export function reportActions(
   connection: CoreConnection,
-  name: string | undefined,
+  { isConfirmed, parent: name, restoredBy = [] }: Partial<PostponedActions>,
   drop: () => void,
-): DropReport[] {
+): DropEffects {
   const table = name && foreignKeys(connection, name)[0]?.parent;
   if (!table) {
     drop();
-    return [];
+    return { reports: [], affected: [] };
   }
   const reached = new Map<string, ForeignKey[]>([[table, []]]);
   for (const parent of reached.keys()) {
@@ -27,15 +27,26 @@ export function reportActions(
     }
   }
   reached.delete(table);
-  const before = [...reached].map(([child, keys]) => countRows(connection, child, keys));
+  const before = new Map(
+    [...reached].map(([child, keys]) => [child, countRows(connection, child, keys)]),
+  );
   drop();
-  const children = [...reached].flatMap(([child, keys], at) => {
+  const children = [...reached].flatMap(([child, keys]) => {
     const after = countRows(connection, child, keys);
-    const [deleted = 0, ...unlinked] = after.map((count, i) => (before[at]?.[i] ?? 0) - count);
+    const [deleted = 0, ...unlinked] = after.map(
+      (count, i) => (before.get(child)?.[i] ?? 0) - count,
+    );
     const changed = Math.max(deleted, ...unlinked) - deleted;
     return deleted > 0 || changed > 0 ? [{ table: child, deleted, changed }] : [];
   });
-  return children.length === 0 ? [] : [{ table, children }];
+  const affected = (isConfirmed ? [] : children).map(({ deleted, table: child }) => ({
+    parent: table,
+    names: [foldCase(child)],
+    keys: reached.get(child) ?? [],
+    minRows: deleted > 0 ? (before.get(child)?.[0] ?? 0) : 0,
+    mayBeRestored: deleted > 0 && restoredBy.includes(foldCase(child)),
+  }));
+  return { reports: children.length === 0 ? [] : [{ table, children }], affected };
 }
 
 /** Counts a table's rows, and then those that each SET NULL or SET DEFAULT action could change. */

@@ -38,10 +38,10 @@ export function runRecorded(connection: CoreConnection, write: Write, run: () =>
   const inside = schemaLog.history.provisional.find(({ depth }) => depth > released);
   if (released > 0 && inside !== undefined) {
     // The RELEASE would end the drop's savepoint too, so move it ahead of the drop.
-    const { read, saved } = schemaLog.history;
+    const { read, saved, wantsKeys } = schemaLog.history;
     const release = recordOf(connection, write);
     rewrite(connection, inside, (all) => [release, ...all.filter((one) => !one.isControl)]);
-    Object.assign(schemaLog.history, { read, saved });
+    Object.assign(schemaLog.history, { read, saved, wantsKeys });
     return false;
   }
   // A write with RETURNING is still active after its first step, when no savepoint can be released.
@@ -124,7 +124,7 @@ function recordOf(
   connection: CoreConnection,
   { bindings = [], control, sql }: Write,
 ): RecordedWrite {
-  const { copied, read, saved } = connection.schemaLog.history;
+  const { copied, read, saved, wantsKeys } = connection.schemaLog.history;
   const sizes = bindings.map(([, , value]) => (value instanceof Uint8Array ? value.length : 8));
   return {
     sql,
@@ -134,7 +134,7 @@ function recordOf(
     settings: connection.settings,
     counts: connection.counts(),
     seed: connection.core.replayableHost.seed,
-    tables: { copied, read, saved },
+    tables: { copied, read, saved, wantsKeys },
   };
 }
 

@@ -1,5 +1,6 @@
-import { foldCase, leadingTokens, type TransactionControl } from '../../base/sql-kinds.ts';
+import { leadingTokens, type TransactionControl } from '../../base/sql-kinds.ts';
 import type { Connection, Counts, DropReport } from '../engine.ts';
+import type { ForeignKey } from '../foreign-keys.ts';
 
 /** The effect of a CREATE, ALTER or DROP statement on a table. Names are in upper case. */
 export interface SchemaChange {
@@ -38,12 +39,28 @@ export interface PostponedActions {
   readonly restoredBy: readonly string[];
   /** Once the actions have been applied to all rows, COMMIT only checks for orphans. */
   readonly isApplied?: boolean;
+  /** Whether the client had confirmed the drop. See lost-rows.ts. */
+  readonly isConfirmed?: boolean;
 }
 
 /** A table whose rows the drop of `parent` has deleted or changed. */
 export interface AffectedTable {
-  readonly child: string;
   readonly parent: string;
+  /** All names that the table has had since, because a copy may take any of them. */
+  readonly names: readonly string[];
+  /** The table's foreign keys through which the drop has reached it. */
+  readonly keys: readonly ForeignKey[];
+  /** The number of rows before the drop, or 0 if it has deleted none. */
+  readonly minRows: number;
+  /** Whether the transaction has saved the deleted rows, and is inserting rows again. */
+  readonly mayBeRestored: boolean;
+}
+
+/** What ON DELETE actions have done, for the log and for the end of the transaction. */
+export interface DropEffects {
+  readonly reports: readonly DropReport[];
+  /** Empty if the client had confirmed the drop. */
+  readonly affected: readonly AffectedTable[];
 }
 
 /** A table that predates the transaction, and that the transaction has inserted into. */
@@ -81,8 +98,8 @@ export interface RecordedWrite {
   readonly settings: Connection['settings'];
   readonly counts: Counts;
   readonly seed: ReturnType<Connection['fixSeed']> | undefined;
-  /** The part of the history before it that depends on queries, which are not repeated. */
-  readonly tables: Pick<History, 'copied' | 'read' | 'saved'>;
+  /** The part of the history before it that depends on queries and pragmas, which are not repeated. */
+  readonly tables: Pick<History, 'copied' | 'read' | 'saved' | 'wantsKeys'>;
 }
 
 /** A transaction's changes so far. Tables go by their current names, in upper case. */
@@ -106,8 +123,10 @@ interface History {
   exempt: readonly string[];
   checks: readonly CommitCheck[];
   reports: readonly DropReport[];
-  /** The tables whose rows a drop has deleted or changed, unless they have been dropped too. */
+  /** The tables that unconfirmed drops have affected, unless they have been dropped too. */
   affected: readonly AffectedTable[];
+  /** The value of the transaction's last `PRAGMA foreign_keys`, which SQLite itself ignores. */
+  wantsKeys: boolean | undefined;
 }
 
 /** Every transaction starts with a copy. V8 copies a literal much faster than a class instance. */
@@ -126,6 +145,7 @@ const emptyHistory: Readonly<History> = {
   checks: [],
   reports: [],
   affected: [],
+  wantsKeys: undefined,
 };
 
 function addReads(history: History, tables: readonly string[], written?: string): void {
@@ -167,12 +187,14 @@ export class SchemaLog {
     if (isQuery) for (const { history } of this.#savepoints) addReads(history, tables, written);
   }
 
-  /** Records what drops have done. */
-  addReports(reports: readonly DropReport[]): void {
+  /** Records a `PRAGMA foreign_keys`, which ROLLBACK TO does not undo. */
+  setWantsKeys(isOn: boolean): void {
+    for (const { history } of [this, ...this.#savepoints]) history.wantsKeys = isOn;
+  }
+
+  /** Records what a drop has done. */
+  addEffects({ affected, reports }: DropEffects): void {
     const { history } = this;
-    const affected = reports.flatMap(({ children = [], table: parent }) =>
-      children.map(({ table }) => ({ child: foldCase(table), parent })),
-    );
     history.reports = [...history.reports, ...reports];
     history.affected = [...history.affected, ...affected];
   }

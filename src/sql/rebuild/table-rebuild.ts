@@ -1,16 +1,17 @@
 import { DqliteError } from '../../base/errors.ts';
-import { hasHint, keepChildRowsHint, refuseLostRowsHint } from '../../base/sql-hints.ts';
+import { hasHint, keepChildRowsHint } from '../../base/sql-hints.ts';
 import { foldCase, isSameName } from '../../base/sql-kinds.ts';
 import { quotedName } from '../../base/sql-names.ts';
 import { textOfName } from '../../protocol/kinds.ts';
-import type { DropReport, Statement } from '../engine.ts';
+import type { Statement } from '../engine.ts';
 import type { CoreConnection } from '../engines/core.ts';
 import { countOrphans, foreignKeyError, foreignKeys, withoutForeignKeys } from '../foreign-keys.ts';
 import { atomically, findTable, runOwn } from '../own-sql.ts';
 import { isDeterministic, isForeignKeyError } from '../sqlite-failures.ts';
 import { applyActions, hasOrphans, orphansOf, postpone } from './drop-actions.ts';
 import { reportActions } from './drop-report.ts';
-import type { PostponedActions, SchemaChange, SchemaLog } from './schema-log.ts';
+import { confirmsDrop, refuseLostRows } from './lost-rows.ts';
+import type { DropEffects, PostponedActions, SchemaChange, SchemaLog } from './schema-log.ts';
 
 /*
  * Migrations alter a table by copying it, dropping it, and putting the copy in its place. Most assume
@@ -22,9 +23,8 @@ import type { PostponedActions, SchemaChange, SchemaLog } from './schema-log.ts'
  *   actions apply to all rows.
  * - otherwise until COMMIT, when they apply to the rows whose parent has not come back.
  *
- * provisional-drops.ts recognizes a copy that the transaction has not created. Outside a transaction,
- * nothing shows whether the table will come back, so a drop whose actions affect rows is refused. So
- * is one in the transaction that the server puts around an HTTP script.
+ * provisional-drops.ts recognizes a copy that the transaction has not created, and lost-rows.ts decides
+ * whether the rows that the actions affect may be lost.
  */
 
 /** Older programs rely on these (Drizzle's and Alembic's) to disable foreign keys. Add no others. */
@@ -36,9 +36,10 @@ export function dropTable(
   { schema, table: name }: SchemaChange,
   sql: Uint8Array,
   step: () => void,
-): DropReport[] {
+): DropEffects {
   const { autocommit, foreignKeyMode, schemaLog } = connection;
   const { history } = schemaLog;
+  const isConfirmed = confirmsDrop(connection);
   return atomically(connection, () => {
     const isMain = schema === undefined ? !findTable(connection, name, 'TEMP') : schema === 'MAIN';
     const table = isMain ? findTable(connection, name) : undefined;
@@ -56,12 +57,9 @@ export function dropTable(
         const checked = children.map((key) => ({ ...postpone(connection, key), isApplied: true }));
         history.postponed = [...history.postponed, ...checked];
       }
-      const reports = reportActions(connection, table, step);
-      const affected = reports.flatMap((report) => report.children ?? []).map((one) => one.table);
-      if (affected.length > 0 && autocommit && !hasAskedForActions(connection)) {
-        throw affectsRows(affected, table, 'first run PRAGMA foreign_keys=OFF on this connection');
-      }
-      return reports;
+      const effects = reportActions(connection, { parent: table ?? '', isConfirmed }, step);
+      if (autocommit) refuseLostRows(connection, effects.affected);
+      return effects;
     }
     if (isExempt) history.exempt = [...history.exempt, name];
     else if (history.postponed.length === 0 && canDefer(connection))
@@ -69,39 +67,13 @@ export function dropTable(
     const kept = isExempt ? [] : children;
     const added = kept.map((key) => {
       const cascades = kept.some((one) => one.child === key.child && one.onDelete === 'CASCADE');
-      return postpone(connection, key, cascades ? restorers(connection, key.child) : []);
+      const restoredBy = cascades ? restorers(connection, key.child) : [];
+      return { ...postpone(connection, key), restoredBy, isConfirmed };
     });
     withoutForeignKeys(connection, step);
     history.postponed = [...history.postponed, ...added];
-    return [{ table }];
+    return { reports: [{ table }], affected: [] };
   });
-}
-
-/**
- * Rolls back a transaction in which a drop has affected the rows of a table that remains, if its
- * COMMIT asks for that. Call this after `finishDrops`.
- */
-export function refuseLostRows(connection: CoreConnection, commit: Uint8Array): void {
-  const { affected } = connection.schemaLog.history;
-  if (affected.length === 0 || connection.foreignKeyMode !== 'auto') return;
-  if (!hasHint(commit, 0, refuseLostRowsHint)) return;
-  for (const { child, parent } of affected) {
-    const table = findTable(connection, child);
-    if (table === undefined) continue;
-    connection.holds('ROLLBACK');
-    throw affectsRows([table], parent, 'begin the script with PRAGMA foreign_keys=OFF');
-  }
-}
-
-function affectsRows(children: string[], parent: string | undefined, turnOff: string): DqliteError {
-  const remedy = `${turnOff} to keep them, or PRAGMA foreign_keys=ON to go ahead`;
-  const cause = `rows of ${children.join(', ')} depend on ${parent}`;
-  return DqliteError.of('dropAffectsRows', `${cause}; ${remedy}`);
-}
-
-/** Returns true if foreign keys are on by somebody's choice, and not just by default. */
-function hasAskedForActions({ foreignKeyMode, uses }: CoreConnection): boolean {
-  return foreignKeyMode !== 'auto' || uses.settings.get('foreign_keys') !== undefined;
 }
 
 /** Returns true if no violation is pending yet, but one could be deferred until COMMIT. */
@@ -211,14 +183,15 @@ function renameTable({ schemaLog }: CoreConnection, from: string, to?: string): 
   const fill = history.fills.find(({ table }) => table === from);
   if (history.created.includes(from) || fill?.read.some((one) => one === to))
     history.saved = history.saved.filter((one) => one !== from);
+  // A table outlives its drop if it has been copied, because the copy may take its name.
+  const isGone =
+    !history.copied.includes(from) && !history.fills.some(({ read }) => read.includes(from));
+  history.affected = history.affected.flatMap((one) => {
+    if (to === undefined) return isGone && one.names.at(-1) === from ? [] : one;
+    return one.names.includes(from) ? { ...one, names: [...one.names, to] } : one;
+  });
   if (to === undefined) history.fills = history.fills.filter((one) => one !== fill);
   else renameSources(schemaLog, from, to);
-  // A table that has been copied outlives its drop if the copy takes its name.
-  if (to !== undefined || !history.copied.includes(from)) {
-    history.affected = history.affected.flatMap(({ child, parent }) =>
-      renamed([child]).map((name) => ({ child: name, parent })),
-    );
-  }
   for (const list of ['created', 'read', 'saved', 'copied'] as const)
     history[list] = renamed(history[list]);
   history.postponed = history.postponed.flatMap((actions) => {
@@ -251,31 +224,41 @@ function refill(connection: CoreConnection, table: string, step: () => boolean):
 }
 
 /**
- * Applies the postponed actions. Call this before a transaction commits. A failure in place of the
- * drop rolls back, because some drivers reuse a connection after a failed COMMIT.
+ * Completes and checks what the transaction's drops have begun. Call this before it commits. A failure
+ * in place of a drop rolls back, because some drivers reuse a connection after a failed COMMIT.
  */
 export function finishDrops(connection: CoreConnection): void {
-  const { created, exempt, hasViolated, oldOrphans, postponed } = connection.schemaLog.history;
-  if (postponed.length === 0) return;
-  const keys = foreignKeys(connection);
+  const { history } = connection.schemaLog;
+  const { postponed } = history;
+  if (postponed.length === 0 && history.affected.length === 0) return;
   // An ordinary deferred violation leaves the transaction open, as in SQLite.
-  if (connection.violatesForeignKeys && countOrphans(connection, keys) > 0) throw foreignKeyError();
+  if (connection.violatesForeignKeys && countOrphans(connection, foreignKeys(connection)) > 0)
+    throw foreignKeyError();
   try {
-    const isDue = (one: PostponedActions): boolean => hasOrphans(connection, one, one.spared);
-    const owed = postponed
-      .filter(isDue)
-      .flatMap((one) => (one.isApplied ? one : applyActions(connection, one, 'orphans')));
-    // Kept rows upset SQLite's counter (see `refill`), so check what it may have missed.
-    const doubtful = keys
-      .filter(({ child }) => hasViolated || created.includes(foldCase(child)))
-      .filter(({ child, parent }) => child === parent || !exempt.includes(foldCase(parent)));
-    const key = owed.find(isDue) ?? doubtful.find((one) => hasOrphans(connection, one, oldOrphans));
-    const reason = `rows of ${key?.child} refer to rows of ${key?.parent} that are gone`;
-    if (key) throw foreignKeyError(`${reason.toLowerCase()}, so the transaction was rolled back`);
+    if (postponed.length > 0) applyPostponed(connection);
+    refuseLostRows(connection, history.affected);
   } catch (error) {
-    if (isDeterministic(error) && !connection.autocommit) connection.holds('ROLLBACK');
+    const isRefusal = error instanceof DqliteError && error.code === 'dropAffectsRows';
+    if ((isRefusal || isDeterministic(error)) && !connection.autocommit)
+      connection.holds('ROLLBACK');
     throw error;
   }
   // This resets the counter.
-  connection.holds('PRAGMA defer_foreign_keys=OFF');
+  if (postponed.length > 0) connection.holds('PRAGMA defer_foreign_keys=OFF');
+}
+
+function applyPostponed(connection: CoreConnection): void {
+  const { created, exempt, hasViolated, oldOrphans, postponed } = connection.schemaLog.history;
+  const keys = foreignKeys(connection);
+  const isDue = (one: PostponedActions): boolean => hasOrphans(connection, one, one.spared);
+  const owed = postponed
+    .filter(isDue)
+    .flatMap((one) => (one.isApplied ? one : applyActions(connection, one, 'orphans')));
+  // Kept rows upset SQLite's counter (see `refill`), so check what it may have missed.
+  const doubtful = keys
+    .filter(({ child }) => hasViolated || created.includes(foldCase(child)))
+    .filter(({ child, parent }) => child === parent || !exempt.includes(foldCase(parent)));
+  const key = owed.find(isDue) ?? doubtful.find((one) => hasOrphans(connection, one, oldOrphans));
+  const reason = `rows of ${key?.child} refer to rows of ${key?.parent} that are gone`;
+  if (key) throw foreignKeyError(`${reason.toLowerCase()}, so the transaction was rolled back`);
 }

@@ -16,6 +16,7 @@ export interface SessionState {
   /** See `ConnectionSession`. */
   isMaintenance?: true;
   lacksPages?: true;
+  isDqliteDriver?: true;
   plannedTables?: readonly string[];
   hasAnalyzed?: boolean;
   statisticsEpoch?: number;
@@ -38,6 +39,7 @@ export function captureSession(
   if (readOnlyFor !== undefined) session.readOnlyFor = readOnlyFor;
   if (isMaintenance) session.isMaintenance = true;
   if (own.lacksPages?.() === true) session.lacksPages = true;
+  if (own.isDqliteDriver) session.isDqliteDriver = true;
   if (plannedTables.size > 0) session.plannedTables = [...plannedTables];
   return session;
 }
@@ -49,6 +51,7 @@ export function restoreSession(to: Connection, session: SessionState, settings: 
     plannedTables: new Set(plannedTables),
     isMaintenance: session.isMaintenance === true,
     lacksPages: () => session.lacksPages === true,
+    isDqliteDriver: session.isDqliteDriver === true,
     statisticsEpoch,
     dataVersionBase,
   } satisfies Partial<ConnectionSession>);

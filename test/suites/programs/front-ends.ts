@@ -1,3 +1,4 @@
+import { connect } from '../../../packages/client/src/index.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { execute } from '../../support/libsql.ts';
 import { SqlConnection, WireFailure } from '../../support/sql-connection.ts';
@@ -20,6 +21,8 @@ export interface FrontEnd {
   /** Whether all scripts share a connection. Either way, a transaction ends with its script. */
   readonly isSession: boolean;
   readonly stopsAtError: boolean;
+  /** Whether the server takes the client for one of dqlite's Go and Python drivers. */
+  readonly isDriver?: boolean;
   /** Adds the statements that the server runs around a script. */
   readonly wrap?: (script: Script) => Script;
   /** Returns the outcomes of each script, after `wrap`. */
@@ -65,6 +68,7 @@ export function frontEndOf(seed: number, mode: string): FrontEnd {
 export const frontEnds: readonly FrontEnd[] = [
   {
     name: 'the dqlite protocol',
+    isDriver: true,
     isSession: true,
     stopsAtError: false,
     async run({ database, port }, scripts) {
@@ -159,4 +163,48 @@ export const frontEnds: readonly FrontEnd[] = [
         );
       }),
   },
+];
+
+/** Returns a front end that shows only whether each script fails, and with which error. */
+function byScript(
+  name: string,
+  errorOf: (place: Place, script: Script) => Promise<string | undefined>,
+): FrontEnd {
+  const run = async (place: Place, script: Script): Promise<Outcome[]> => {
+    const error = await errorOf(place, script);
+    return [error === undefined ? {} : { error }];
+  };
+  return {
+    name,
+    isSession: false,
+    stopsAtError: true,
+    run: (place, scripts) => inOrder(scripts, (script) => run(place, script)),
+  };
+}
+
+function throughClient(options: string): FrontEnd {
+  return byScript(`the client with ${options}`, async ({ address, database }, script) => {
+    const client = await connect(`dqlite://${address}/${database}?${options}`);
+    try {
+      await client.session((session) => inOrder(script, (sql) => session.exec(sql)));
+    } catch (error) {
+      return error.message;
+    } finally {
+      client.close();
+    }
+  });
+}
+
+/** The front ends that the model lacks, because they decide themselves where transactions begin. */
+export const wrappingFrontEnds: readonly FrontEnd[] = [
+  byScript(
+    'plain HTTP, as written',
+    async (place, script) => (await post(place, '', script.join(';\n'))).message,
+  ),
+  byScript('a libSQL sequence', async (place, script) => {
+    const requests = [{ type: 'sequence', sql: script.join(';\n') }, { type: 'close' }];
+    return (await post(place, '/v3/pipeline', { baton: null, requests })).results[0].error?.message;
+  }),
+  throughClient('exactlyOnce=false'),
+  throughClient('exactlyOnce=true'),
 ];

@@ -71,7 +71,7 @@ const migrations = {
   ],
   'a table that only looks like a copy does not stop a cascade': [
     `${blog()}; ${users('teams')}; INSERT INTO teams VALUES (1, 'Sales'), (2, 'Support')`,
-    `BEGIN; DROP TABLE users; ${users('users')}; INSERT INTO users VALUES (1, 'Cy'), (2, 'Di'); COMMIT`,
+    `BEGIN; PRAGMA foreign_keys = ON; DROP TABLE users; ${users('users')}; INSERT INTO users VALUES (1, 'Cy'), (2, 'Di'); COMMIT`,
     0,
   ],
   'nor does it stop a drop outside a transaction': [
@@ -122,7 +122,7 @@ const migrations = {
   'a parent is archived and dropped, and then its child': [
     `${users('teams')}; CREATE TABLE users (id INTEGER PRIMARY KEY, team REFERENCES teams ON DELETE CASCADE); ${posts()};
       INSERT INTO teams VALUES (1, 'Sales'); INSERT INTO users VALUES (1, 1), (2, 1); INSERT INTO posts VALUES (1, 1), (2, 2)`,
-    'BEGIN; CREATE TABLE keep AS SELECT * FROM teams; DROP TABLE teams; DROP TABLE users; COMMIT',
+    'PRAGMA foreign_keys = ON; BEGIN; CREATE TABLE keep AS SELECT * FROM teams; DROP TABLE teams; DROP TABLE users; COMMIT',
     0,
   ],
   'both parents of a table are dropped before either comes back': [
@@ -144,7 +144,7 @@ const migrations = {
       INSERT INTO notes VALUES (1, 'X'), (1, 'Y'), (1, NULL);
       CREATE VIRTUAL TABLE posts USING fts5(b); INSERT INTO posts (rowid, b) SELECT rowid, b FROM notes;
       CREATE TRIGGER sync AFTER DELETE ON notes BEGIN DELETE FROM posts WHERE rowid = old.rowid; END`,
-    `BEGIN; CREATE TABLE next (a, b COLLATE NOCASE, UNIQUE (a, b)); INSERT INTO next SELECT * FROM users WHERE b = 'x';
+    `BEGIN; PRAGMA foreign_keys = ON; CREATE TABLE next (a, b COLLATE NOCASE, UNIQUE (a, b)); INSERT INTO next SELECT * FROM users WHERE b = 'x';
       DROP TABLE users; ALTER TABLE next RENAME TO users; COMMIT`,
     2,
   ],
@@ -157,6 +157,88 @@ for (const [index, [name, [setup, sql, left]]] of Object.entries(migrations).ent
     t.equal(await count(database, 'posts'), left);
   });
 }
+
+const reload = `DROP TABLE IF EXISTS users; ${users('users')}; INSERT INTO users VALUES (1, 'Ann'), (2, 'Bob')`;
+const withoutKey = `CREATE TABLE y (id INTEGER PRIMARY KEY, user); INSERT INTO y SELECT * FROM posts;
+  DROP TABLE posts; ALTER TABLE y RENAME TO posts`;
+const partly = rebuild().replace('FROM users', 'FROM users WHERE id = 1');
+const [on, off] = ['PRAGMA foreign_keys=ON', 'PRAGMA foreign_keys=OFF'];
+
+/** The statements of a transaction, with the linked posts that it leaves, unless it is refused. */
+const drops: Record<string, [sql: string, left: number | 'refused', action?: string]> = {
+  'a table is reloaded from an export': [reload, 'refused'],
+  'the pragma follows the drop': [`${reload}; ${on}`, 'refused'],
+  'the pragma precedes the drop': [`${on}; ${reload}`, 0],
+  'the pragma is withdrawn': [
+    `${on}; SAVEPOINT s; ${off}; ROLLBACK TO s; RELEASE s; ${reload}`,
+    'refused',
+  ],
+  'the drop is undone': [`SAVEPOINT s; ${reload}; ROLLBACK TO s; RELEASE s`, 2],
+  'the child is dropped too': [`${reload}; DROP TABLE posts; ${posts()}`, 0],
+  'the child is replaced with its own copy': [
+    `${reload}; ALTER TABLE posts RENAME TO old; ${posts()}; INSERT INTO posts SELECT * FROM old; DROP TABLE old`,
+    'refused',
+  ],
+  'references are cleared': [reload, 'refused', 'ON DELETE SET NULL'],
+  'cleared references lose their key': [`DROP TABLE users; ${withoutKey}`, 0, 'ON DELETE SET NULL'],
+  'a child that has lost rows loses its key': [`DROP TABLE users; ${withoutKey}`, 'refused'],
+  'a rebuild leaves out a parent': [`${partly}; ${on}`, 'refused'],
+  'a confirmed rebuild leaves out a parent': [
+    `${on}; ${partly}; SAVEPOINT s; ${off}; RELEASE s`,
+    1,
+  ],
+  'children are read, and one is added after a rebuild': [
+    `SELECT * FROM posts; ${rebuild()}; INSERT INTO posts VALUES (3, 1)`,
+    'refused',
+  ],
+  'children are saved and restored': [
+    `CREATE TABLE saved AS SELECT * FROM posts; ${rebuild()}; INSERT INTO posts SELECT * FROM saved`,
+    2,
+  ],
+};
+
+/** Each way to run statements as one transaction. It resolves to the error's message, if any. */
+const transactions = {
+  'an HTTP script': async (name, sql) => (await plain(name, sql)).message,
+  'BEGIN over HTTP': async (name, sql) => (await plain(name, `BEGIN; ${sql}; COMMIT`)).message,
+  'a savepoint in the shell': async (name, sql) =>
+    (await dqlited(['sql', '-s', address, name, `SAVEPOINT a; ${sql}; RELEASE a`])).err,
+  async 'a transaction on an SQL thread'(name, sql) {
+    const long = 'CREATE TABLE work AS SELECT sum(value) FROM generate_series(1, 3000000)';
+    const [first, ...rest] = sql.split(';');
+    return (await plain(name, ['BEGIN', first, long, ...rest, 'COMMIT'].join(';'))).message;
+  },
+};
+
+for (const [way, [how, run]] of Object.entries(transactions).entries()) {
+  t.test(`an unconfirmed drop loses no child rows in ${how}`, async (t) => {
+    for (const [at, [what, [sql, left, action]]] of Object.entries(drops).entries()) {
+      const name = `drop${way}-${at}`;
+      await plain(name, blog(action));
+      const error = (await run(name, sql)) ?? '';
+      t.match(error, left === 'refused' ? /rows of posts depend on users.*OFF.*ON/ : /^$/, what);
+      t.equal(await count(name, 'posts WHERE user NOT NULL'), left === 'refused' ? 2 : left, what);
+    }
+  });
+}
+
+t.test('a confirmation lasts for its transaction, or for its HTTP script', async (t) => {
+  await plain('lasting', blog());
+  const later = `BEGIN; ${on}; COMMIT; BEGIN; ${reload}; COMMIT`;
+  t.match(await plain('lasting', later), { message: /rows of posts depend on users/ });
+  await plain('lasting', `${on}; DELETE FROM posts WHERE id = 1; VACUUM; ${reload}`);
+  t.equal(await count('lasting', 'posts'), 0);
+});
+
+t.test('exactlyOnce does not confirm a drop', async (t) => {
+  await plain('once', blog());
+  const database = await connect(`dqlite://${address}/once?exactlyOnce=true`);
+  t.teardown(() => database.close());
+  await t.rejects(database.exec('DROP TABLE users'), { message: /rows of posts depend on users/ });
+  t.equal(await count('once', 'posts'), 2);
+  await database.transaction((tx) => tx.exec(`${on}; DROP TABLE users`));
+  t.equal(await count('once', 'posts'), 0);
+});
 
 t.test('a program holds the child rows during a rebuild, and inserts them again', async (t) => {
   await plain('held', blog());

@@ -143,7 +143,15 @@ class Generator {
       if (this.#chance(20))
         script.push(this.#pick(['PRAGMA defer_foreign_keys = ON', 'PRAGMA foreign_keys = OFF']));
     }
-    for (let count = this.#pick([1, 1, 2, 2, 3]); count > 0; count--) script.push(...this.#step());
+    const mayAskForKeys = (percent: number): void => {
+      if (begin !== undefined && this.#chance(percent))
+        script.push(`PRAGMA foreign_keys = ${this.#pick(['ON', 'ON', 'ON', 'OFF'])}`);
+    };
+    for (let count = this.#pick([1, 1, 2, 2, 3]); count > 0; count--) {
+      mayAskForKeys(15);
+      script.push(...this.#step());
+    }
+    mayAskForKeys(15);
     if (begin === 'SAVEPOINT whole') script.push('RELEASE whole');
     else if (begin !== undefined) script.push(this.#chance(4) ? 'ROLLBACK' : 'COMMIT');
     return script.toSpliced(preludeAt, 0, ...this.#prelude);

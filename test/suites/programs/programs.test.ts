@@ -71,8 +71,9 @@ for (const mode of modes) {
 t.test('the programs tell the rule from one that lacks any clause', options, async (t) => {
   const reference = referenceFor(t);
   const subject = await Subject.open(t, server, 'clauses');
-  const [frontEnd] = frontEnds;
+  const [driver, libsql] = frontEnds;
   for (const [without, clause] of Object.entries(clauses)) {
+    const frontEnd = ['losses', 'consent', 'refills'].includes(without) ? libsql : driver;
     let found: number | undefined;
     for (let seed = 1; seed <= 5000 && found === undefined; seed++) {
       const program = programOf(seed);

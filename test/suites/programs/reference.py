@@ -3,6 +3,7 @@
 import collections
 import contextlib
 import json
+import math
 import re
 import sqlite3
 import sys
@@ -10,7 +11,8 @@ import sys
 TABLES = "SELECT name, sql FROM main.sqlite_schema WHERE type = 'table'"
 KEY = re.compile(r'REFERENCES "?(\w+)"?([^,]*?)(?=,|\)$)')
 # The attributes of the model that ROLLBACK TO restores.
-HISTORY = ("created", "read", "saved", "copied", "fills", "dropped", "refusal", "owed", "violations")
+HISTORY = ("created", "read", "saved", "copied", "fills", "dropped", "refusal", "owed", "violations", "losses")
+LOST_ROWS = "DROP TABLE would delete or change rows of other tables"
 
 # Older releases ignore a count of violations that has fallen below zero, unlike the server's SQLite.
 assert sqlite3.sqlite_version_info >= (3, 51), f"Python has loaded SQLite {sqlite3.sqlite_version}"
@@ -58,9 +60,9 @@ class Model(Native):
     SQLite itself carries out the actions: the model points a child table at a ghost of its old parent, and deletes the ghost's rows.
     """
 
-    def __init__(self, setup, without):
+    def __init__(self, setup, without, is_driver):
         super().__init__([*setup, "CREATE TABLE ghost (id INTEGER PRIMARY KEY)"], True)
-        self.setup, self.without = setup, without
+        self.setup, self.without, self.is_driver = setup, without, is_driver
         # The statements so far, each with whether it failed and whether it changed rows. None is a new connection.
         self.log = []
         # The positions in the log of the drops whose table has since been replaced by an older one.
@@ -82,7 +84,7 @@ class Model(Native):
         rows = self.run_logged(sql)
         if self.replaced != known:
             log, replaced = self.log, self.replaced
-            self.__init__(self.setup, self.without)
+            self.__init__(self.setup, self.without, self.is_driver)
             self.replaced = replaced
             for at, (one, has_failed, has_changed) in enumerate(log):
                 try:
@@ -114,9 +116,11 @@ class Model(Native):
         if not self.db.in_transaction:
             self.created, self.read, self.copied, self.owed, self.savepoints = set(), set(), set(), [], []
             self.violations, self.saved, self.fills, self.dropped, self.refusal = set(), set(), set(), set(), None
-            self.has_acted = False
+            self.has_acted, self.losses, self.consents = False, [], self.has_chosen
             self.old_orphans = {one[1:] for one in self.orphans()} if verb in ("BEGIN", "SAVEPOINT") else set()
         self.has_chosen |= sql.startswith("PRAGMA foreign_keys") and not self.db.in_transaction
+        if sql.startswith("PRAGMA foreign_keys") and self.has("consent"):
+            self.consents = words[-1] == "ON"
         names = [name for name, _ in self.savepoints]
         if verb == "COMMIT" or (verb == "RELEASE" and names[:1] == words):
             return self.commit(sql)
@@ -151,6 +155,26 @@ class Model(Native):
             yield
         finally:
             self.violations = self.violations.union(self.orphans() - before)
+
+    def is_confirmed(self):
+        return self.consents or self.is_driver or not self.has("losses")
+
+    def keyed_rows(self):
+        return {name: self.rows(f"SELECT * FROM main.{name}") for name, sql in self.rows(TABLES) if KEY.search(sql)}
+
+    @contextlib.contextmanager
+    def noting_losses(self, parent, is_confirmed, restorers=()):
+        """Records the other tables whose rows change meanwhile, each with the number of rows that would make up for that."""
+        before = self.keyed_rows()
+        yield
+        for name, rows in self.keyed_rows().items():
+            if not is_confirmed and name != parent and rows != before[name]:
+                is_restored = name in restorers and len(rows) < len(before[name]) and self.has("refills")
+                self.losses = [*self.losses, ((name,), len(before[name]) if is_restored else math.inf)]
+
+    def has_lost_rows(self):
+        tables = self.keyed_rows()
+        return any(name in tables and len(tables[name]) < enough for names, enough in self.losses for name in names)
 
     def write(self, sql):
         if self.owed and sql.startswith("DROP TABLE"):
@@ -203,6 +227,8 @@ class Model(Native):
         def follow(tables):
             return {new if table == old else table for table in tables} - {None}
 
+        is_gone = not new and old not in self.copied and not any(one[1] == old for one in self.fills)
+        self.losses = [(names + (new,) if new and old in names else names, enough) for names, enough in self.losses if not (is_gone and names[-1] == old)]
         is_copy = old in self.created or any(one[:2] == (old, new) for one in self.fills)
         self.saved = follow(self.saved - {old} if is_copy else self.saved) | (self.saved if self.without == "rebuilt child" else set())
         self.read = follow(self.read - (self.created & {old}))
@@ -214,8 +240,8 @@ class Model(Native):
         self.created, self.copied = follow(self.created), follow(self.copied)
         self.violations = {(new if table == old else table, *rest) for table, *rest in self.violations}
         self.owed = [
-            (new if child == old else child, new or old if parent == old else parent, ids, follow(restorers))
-            for child, parent, ids, restorers in self.owed
+            (new if child == old else child, new or old if parent == old else parent, ids, follow(restorers), is_confirmed)
+            for child, parent, ids, restorers, is_confirmed in self.owed
             if child != old or new
         ]
 
@@ -253,7 +279,7 @@ class Model(Native):
             self.may_miscount |= is_exempt and any(parent == table for _, parent, *_ in self.owed)
             ids = [id for id, in self.rows(f"SELECT id FROM main.{table}")]
             restorable = self.children(table, "CASCADE" if self.has("cascades") else "")
-            owed = [] if is_exempt else [(child, table, ids, self.restorers(child) if child in restorable else set()) for child in self.children(table)]
+            owed = [] if is_exempt else [(child, table, ids, self.restorers(child) if child in restorable else set(), self.is_confirmed()) for child in self.children(table)]
             with self.pointing(lambda child, parent: None if table in (child, parent) else parent):
                 self.rows(sql)
             self.owed = self.owed + owed
@@ -265,22 +291,19 @@ class Model(Native):
         elif enforces and is_parent and not (self.db.in_transaction or self.has_chosen or self.without == "refusals"):
             self.drop_alone(table, sql)
         else:
-            self.write(sql)
+            with self.noting_losses(table, self.is_confirmed()):
+                self.write(sql)
         self.rename(table, None)
 
     def drop_alone(self, table, sql):
         """Drops a parent table outside a transaction, unless that affects the rows of other tables."""
-
-        def others():
-            return [self.rows(f"SELECT * FROM main.{name}") for name, one in self.rows(TABLES) if name != table and KEY.search(one)]
-
-        before = others()
         self.rows("BEGIN")
         try:
-            self.write(sql)
-            if others() != before:
+            with self.noting_losses(table, False):
+                self.write(sql)
+            if self.has_lost_rows():
                 self.is_covered = True
-                raise sqlite3.OperationalError("DROP TABLE would delete or change rows of other tables")
+                raise sqlite3.OperationalError(LOST_ROWS)
             self.rows("COMMIT")
         except sqlite3.Error:
             self.db.rollback()
@@ -290,10 +313,12 @@ class Model(Native):
         """Drops a child table that is also a parent, once its rows without a parent are dealt with."""
         self.rows("SAVEPOINT owing")
         try:
-            for child, parent, ids, _ in self.owed:
+            for child, parent, ids, _, is_confirmed in self.owed:
                 if child == table:
-                    self.act_on_orphans(child, parent, ids)
-            self.write(sql)
+                    with self.noting_losses(parent, is_confirmed):
+                        self.act_on_orphans(child, parent, ids)
+            with self.noting_losses(table, self.is_confirmed()):
+                self.write(sql)
         except sqlite3.Error:
             self.rows("ROLLBACK TO owing")
             self.rows("PRAGMA writable_schema = RESET")
@@ -310,10 +335,11 @@ class Model(Native):
                 self.act_on_orphans(child, parent, present)
 
     def restore(self, table):
-        for at, (child, parent, ids, restorers) in enumerate(self.owed):
+        for at, (child, parent, ids, restorers, is_confirmed) in enumerate(self.owed):
             if table in restorers and child != parent and self.without != "restores":
-                self.act(child, parent, ids)
-                self.owed = [*self.owed[:at], (child, parent, [], set()), *self.owed[at + 1 :]]
+                with self.noting_losses(parent, is_confirmed, restorers):
+                    self.act(child, parent, ids)
+                self.owed = [*self.owed[:at], (child, parent, [], set(), is_confirmed), *self.owed[at + 1 :]]
 
     def act(self, child, parent, ids):
         """Does to a child table what the deletion of these parent rows does. The commit checks the result."""
@@ -348,16 +374,23 @@ class Model(Native):
             write(original)
 
     def commit(self, sql):
-        if not (self.owed or self.has_acted or self.refusal):
+        if not (self.owed or self.has_acted or self.refusal or self.losses):
             return self.rows(sql)
         failure = sqlite3.IntegrityError("FOREIGN KEY constraint failed")
         if self.violations.intersection(self.orphans()):
             raise failure
-        for child, parent, ids, _ in self.owed if self.without != "commit" else ():
-            self.act_on_orphans(child, parent, ids)
+        for child, parent, ids, _, is_confirmed in self.owed if self.without != "commit" else ():
+            with self.noting_losses(parent, is_confirmed):
+                self.act_on_orphans(child, parent, ids)
         if self.violations.intersection(self.orphans()):
             self.run_once("ROLLBACK")
             raise failure
+        if self.has_lost_rows():
+            self.is_covered = True
+            self.run_once("ROLLBACK")
+            raise sqlite3.OperationalError(LOST_ROWS)
+        if not (self.owed or self.has_acted or self.refusal):
+            return self.rows(sql)
         if refusal := self.refusal:
             self.run_once("ROLLBACK")
             raise refusal
@@ -388,8 +421,8 @@ def outcome_of(database, sql):
     return {"rows": rows, "changes": database.changes()}
 
 
-def answer(setup, scripts, mode, without, is_session, stops_at_error):
-    database = Model(setup, without) if mode == "auto" else Native(setup, mode == "on")
+def answer(setup, scripts, mode, without, is_driver, is_session, stops_at_error):
+    database = Model(setup, without, is_driver) if mode == "auto" else Native(setup, mode == "on")
     outcomes = []
     for script in scripts:
         if outcomes and not is_session:

@@ -10,6 +10,9 @@ import { type Result, resultOf } from './result.ts';
 /** The clauses of the rule of `foreign-keys auto`, by the names under which the model omits them. */
 export const clauses = {
   refusals: 'a drop outside a transaction spares other tables',
+  losses: 'so does a transaction, except that of a dqlite driver',
+  consent: 'PRAGMA foreign_keys counts inside a transaction',
+  refills: 'a child table that is restored in full has lost nothing',
   keeps: 'the drop of a copied table keeps the child rows',
   reads: 'a copy reads the table',
   fills: 'a copy fills a table',
@@ -27,7 +30,7 @@ export const clauses = {
 };
 
 /** The system's SQLite may be too old: see reference.py. */
-const recentSqlite = condaPrograms('sqlite');
+export const recentSqlite = condaPrograms('sqlite');
 /** The reason to skip the comparisons with the reference, or false if they can run. */
 export const noReference = noNativeSqlite || (recentSqlite.missing ?? false);
 
@@ -63,13 +66,14 @@ export class Reference {
     mode: string,
     without: string | null = null,
   ): Promise<{ result: Result; isCovered: boolean; mayMiscount: boolean } | undefined> {
-    const { isSession, stopsAtError, wrap = (script) => script } = frontEnd;
+    const { isDriver = false, isSession, stopsAtError, wrap = (script) => script } = frontEnd;
     const wrapped = scripts.map(wrap);
     const request = {
       setup,
       scripts: wrapped,
       mode,
       without,
+      is_driver: isDriver,
       is_session: isSession,
       stops_at_error: stopsAtError,
     };

@@ -45,7 +45,11 @@ export class Subject {
     const connection = this.#connection;
     await connection.exec(['BEGIN', ...this.#cleanUp, ...setup, 'COMMIT'].join(';'));
     const outcomes = await frontEnd.run(this.#place, scripts);
-    const schema = valuesOf(await connection.query('SELECT type, name, sql FROM sqlite_schema'));
+    const schema = valuesOf(
+      await connection.query(
+        "SELECT type, name, sql FROM sqlite_schema WHERE tbl_name NOT GLOB 'dqlited_*'",
+      ),
+    );
     const objects = schema.filter(
       ([type, name]) => /table|view/.test(type) && !name.startsWith('search_'),
     );

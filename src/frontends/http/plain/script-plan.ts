@@ -6,9 +6,11 @@ import { stepWork, type Work } from '../../../runtime/slices/time-slice.ts';
 import type { Statements } from './statements.ts';
 
 const guardedCommit = `${refuseLostRowsHint}COMMIT` as const;
+const keysOn = 'PRAGMA foreign_keys=ON';
 
 /** The index of one of the client's statements, or a statement that the server adds. */
-export type ScriptStep = number | 'BEGIN' | 'BEGIN IMMEDIATE' | 'COMMIT' | typeof guardedCommit;
+export type ScriptStep =
+  number | 'BEGIN' | 'BEGIN IMMEDIATE' | 'COMMIT' | typeof guardedCommit | typeof keysOn;
 
 /**
  * Returns the steps that run a script as one transaction. A statement that does not work inside a
@@ -30,7 +32,9 @@ export function* planScript(
     const wraps = end - next > 1;
     if (wraps) steps.push(writes ? 'BEGIN IMMEDIATE' : 'BEGIN');
     while (next < end) steps.push(next++);
-    if (wraps) steps.push(drops && foreignKeys !== true ? guardedCommit : 'COMMIT');
+    if (wraps) steps.push(drops ? guardedCommit : 'COMMIT');
+    // The script means the pragma for its later drops too, not just for those of this transaction.
+    if (wraps && foreignKeys === true && end < count) steps.push(keysOn);
     writes = false;
     drops = false;
   };
@@ -56,7 +60,7 @@ export function* planScript(
       continue;
     }
     const keyword = firstKeyword(sql, start);
-    drops ||= keyword === 'DROP';
+    drops ||= keyword === 'DROP' && foreignKeys !== true;
     const pragma = keyword === 'PRAGMA' ? pragmaOf(sql, start) : undefined;
     // The transaction that this pragma requires is its safeguard, so the client must begin it.
     if (pragma?.name === 'delete_database') return undefined;
