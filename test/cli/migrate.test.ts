@@ -230,51 +230,51 @@ for (const setting of ['auto', 'on', 'off']) {
   });
 }
 
-t.test('a file that drops a table cannot hand child rows to other parents unnoticed', async (t) => {
-  const schema = family.replace('ON DELETE CASCADE', 'ON DELETE CASCADE ON UPDATE CASCADE');
-  await migrate('reuse', {
-    '1.sql': `${schema} CREATE UNIQUE INDEX names ON users (name); CREATE TABLE other (x)`,
-  });
-  const owners = () =>
-    values('reuse', 'SELECT name FROM posts JOIN users ON id = user ORDER BY posts.rowid');
-  const reseed =
-    "DROP TABLE other;\nDELETE FROM users; INSERT INTO users (name) VALUES ('x'), ('y');";
-  const renumber = `CREATE TEMP TABLE ids AS SELECT id old, 3 - id new FROM users;
-    UPDATE users SET id = -id; UPDATE users SET id = (SELECT new FROM ids WHERE old = -id);`;
-  for (const [sql, error] of [
-    [reseed, /line 2 .* rows of users to which rows of posts refer, but the DROP TABLE in line 1/],
-    [
-      "DROP TABLE other; REPLACE INTO main.users VALUES (9, 'a'); INSERT INTO users VALUES (1, 'x')",
-      /rows of posts refer/,
+t.test('foreign keys are off for a drop alone, and follow the pragmas of the file', async (t) => {
+  const schema = `${family.replace('ON DELETE CASCADE', 'ON DELETE CASCADE ON UPDATE CASCADE')}
+    CREATE TABLE legacy (user REFERENCES users); CREATE TABLE logins (id); INSERT INTO logins VALUES (2);
+    CREATE TRIGGER gone AFTER DELETE ON logins BEGIN DELETE FROM users WHERE id = old.id; END`;
+  const reseed = "DELETE FROM users; INSERT INTO users (name) VALUES ('x'), ('y');";
+  const long = 'CREATE TABLE work AS SELECT sum(value) FROM generate_series(1, 3000000);';
+  const rebuilding = rebuild.replace('DROP', 'DROP TRIGGER gone; DROP');
+  const owners = {
+    'DROP TABLE legacy; UPDATE users SET id = id - 1': ['a', 'b'],
+    "DROP TABLE legacy; DELETE FROM logins; INSERT INTO users (name) VALUES ('x')": ['a'],
+    'CREATE TEMP TABLE keep AS SELECT 2; DELETE FROM users WHERE id NOT IN keep; DROP TABLE keep': [
+      'b',
     ],
-    [`${renumber} CREATE INDEX i ON posts (user); DROP TABLE ids`, /line 2 .* rows of posts refer/],
-  ]) {
-    for (const flags of [['--rehearse'], []]) {
-      const { code, err, out } = await migrate('reuse', { '2.sql': sql }, ...flags);
-      t.match([code, out + err], [1, error]);
-    }
-    t.strictSame(await owners(), ['a', 'b']);
+    [`${rebuilding} ${reseed}`]: [],
+    [`PRAGMA foreign_keys=OFF; ${rebuilding} PRAGMA foreign_keys=ON; ${reseed}`]: [],
+    [`DELETE FROM users WHERE id = 1; PRAGMA foreign_keys=OFF; ${reseed}`]: ['y'],
+    // The long statement moves the transaction to an SQL thread, which repeats the earlier ones.
+    [`DELETE FROM logins; ${rebuilding} PRAGMA foreign_keys=OFF; ${long} ${reseed}`]: ['x'],
+    [`PRAGMA foreign_keys=OFF; ${reseed} PRAGMA foreign_keys=ON; ${long} ${rebuilding} DELETE FROM users WHERE id = 1`]:
+      ['y'],
+  };
+  for (const [at, [sql, expected]] of Object.entries(owners).entries()) {
+    const name = `switches-${at}`;
+    await migrate(name, { '1.sql': schema });
+    for (const flags of [['--rehearse'], []])
+      t.match(await migrate(name, { '2.sql': sql }, ...flags), { code: 0 }, sql);
+    const query = 'SELECT name FROM posts LEFT JOIN users ON id = user ORDER BY posts.rowid';
+    t.strictSame(await values(name, query), expected, sql);
   }
-  t.match(await migrate('reuse', { '2.sql': renumber }), { code: 0 }, 'the remedy works');
-  t.strictSame(await owners(), ['a', 'b']);
-  const harmless = `UPDATE users SET name = upper(name); INSERT INTO users VALUES (7, 'c');
-    SAVEPOINT s; DELETE FROM users WHERE id = 7; ROLLBACK TO s; INSERT INTO posts VALUES (7);
-    DELETE FROM posts WHERE user = 7; DELETE FROM users WHERE id = 7; ${rebuild}`;
-  t.match(await migrate('reuse', { '3.sql': harmless }), { code: 0 });
-  t.strictSame(await owners(), ['A', 'B']);
-  t.match(await migrate('reuse', { '4.sql': `${reseed} PRAGMA foreign_keys=OFF` }), { code: 0 });
-  t.strictSame(await owners(), ['y', 'x']);
 });
 
 t.test('a file that would lose or orphan child rows unnoticed fails', async (t) => {
   const mistakes: [string, RegExp][] = [
     [
-      'PRAGMA foreign_keys=OFF; SELECT 1; PRAGMA foreign_keys=ON; DELETE FROM users',
+      'PRAGMA foreign_keys=OFF; DELETE FROM users; PRAGMA foreign_keys=ON',
       /rows of posts refer to missing rows of users. The PRAGMA in line 1 .* foreign-keys to off/,
     ],
     [
-      'CREATE TEMP TABLE dead AS SELECT 1;\nDELETE FROM users WHERE id IN dead;\nDROP TABLE dead',
-      /The DROP TABLE in line 3 .* no ON DELETE .* rows of posts explicitly .* leave out the DROP/,
+      rebuild.replace('FROM users', 'FROM users LIMIT 1'),
+      /The DROP TABLE in line 2 runs no ON DELETE action.* rows of posts explicitly/,
+    ],
+    [
+      `CREATE TABLE teams (id INTEGER PRIMARY KEY); INSERT INTO teams VALUES (1);
+      ALTER TABLE posts ADD team REFERENCES "Teams"; UPDATE posts SET team = 1; DROP TABLE teams`,
+      /rows of posts refer to the table Teams, which is gone/,
     ],
     [
       'DROP TABLE users',

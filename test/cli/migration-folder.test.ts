@@ -6,6 +6,7 @@ import type { Migration } from '../../src/cli/migrate/migration-files.ts';
 import { describeIgnored, readMigrationFolder } from '../../src/cli/migrate/migration-folder.ts';
 import { forwardSql, markerToolOf } from '../../src/cli/migrate/migration-markers.ts';
 import { planOf } from '../../src/cli/migrate/migration-plan.ts';
+import { causeOfOrphans } from '../../src/cli/migrate/orphans.ts';
 import type { Statement } from '../../src/cli/sql/script-reader.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import {
@@ -400,4 +401,22 @@ t.test('a large file is read again when it runs, and must not have changed', asy
   t.strictSame([all.length, all.at(-1)?.line], [70_000, 70_000]);
   writeFileSync(join(directory, '1.sql'), lines('\n'));
   await t.rejects(allOf(file), /changed while the command was running/);
+});
+
+t.test('only a file that can orphan rows has the child tables scanned', async (t) => {
+  const causeIn = async (text: string) =>
+    causeOfOrphans((await plan({ '1_a.sql': text })).pending[0], async () => [['Users']]);
+  for (const text of [
+    "DROP TABLE unused; UPDATE users SET name = 'a'; UPDATE users SET name = 'b'",
+    'ALTER TABLE unused RENAME TO old; DROP TABLE old; PRAGMA foreign_keys=ON',
+    'ALTER TABLE users RENAME COLUMN a TO unused; DROP TABLE unused; DROP INDEX users',
+  ])
+    t.equal(await causeIn(text), undefined, text);
+  for (const text of [
+    'SELECT 1;\nDROP TABLE IF EXISTS main."USERS"',
+    'ALTER TABLE users RENAME TO old;\nDROP TABLE old',
+    'CREATE TABLE child (x REFERENCES [new]);\nDROP TABLE new',
+    'SELECT 1;\nPRAGMA foreign_keys=0',
+  ])
+    t.match(await causeIn(text), /in line 2/, text);
 });

@@ -5,6 +5,7 @@ import { firstKeyword, leadingTokens, pragmaOf } from '../../base/sql-kinds.ts';
 import { isOn, pragmaTraits } from '../../base/sql-pragmas.ts';
 import { readAhead } from '../sql/read-ahead.ts';
 import { type ScriptItem, ScriptReader, type Statement } from '../sql/script-reader.ts';
+import { withKeySwitches } from './key-switches.ts';
 import {
   forwardSql,
   type MarkerTool,
@@ -30,20 +31,15 @@ export interface Migration {
   /** The pragmas that take effect only before the transaction. */
   readonly setup: readonly Statement[];
   /** Its CREATE, ALTER and DROP statements. */
-  readonly schemaStatements: readonly Pick<Statement, 'sql'>[];
+  readonly schemaStatements: readonly Pick<Statement, 'line' | 'sql'>[];
   /**
    * Returns the statements that run inside the transaction.
    * @throws Failure after the last part, if the file has changed since it was checked
    */
   statements(): Parts;
-  /**
-   * The pragma that turns foreign keys off for the whole file, or else its first DROP TABLE, because
-   * nothing in one file shows whether a later one brings the table back.
-   */
-  readonly keysOffBy:
-    | { readonly statement: 'DROP TABLE' | 'PRAGMA'; readonly line: number }
-    | undefined;
-  /** Whether the file has `PRAGMA foreign_keys=ON`, which `keysOffBy` overrules. */
+  /** The line of its first `PRAGMA foreign_keys=OFF`. */
+  readonly keysOffAt: number | undefined;
+  /** Whether the file has `PRAGMA foreign_keys=ON`. */
   readonly turnsKeysOn: boolean;
   /** Whether the file runs `PRAGMA foreign_key_check`, whose rows nobody would see. */
   readonly checksKeys: boolean;
@@ -137,14 +133,14 @@ async function* itemsOf(file: MigrationFile): AsyncGenerator<ScriptItem[]> {
   yield reader.end();
 }
 
-/** What a statement is for. Only the `body` runs inside the file's transaction. */
-function roleOf({ effects, sql }: Statement): 'body' | 'setup' | 'transaction' | 'keys' {
+/** What a statement is for. Only the `body` and `keys` run inside the file's transaction. */
+function roleOf({ effects, sql }: Statement): 'body' | 'setup' | 'transaction' | 'keys' | 'check' {
   if (effects.changesRows) return 'body';
   const action = effects.control?.action;
   if (action === 'begin' || action === 'commit' || action === 'rollback') return 'transaction';
   const pragma = pragmaOf(sql);
   if (pragma === undefined) return 'body';
-  if (pragma.name === 'foreign_key_check') return 'keys';
+  if (pragma.name === 'foreign_key_check') return 'check';
   if (pragma.name === 'foreign_keys' && pragma.argument !== undefined) return 'keys';
   const { ignored, setBefore } = pragmaTraits(pragma.name);
   return setBefore !== undefined || ignored ? 'setup' : 'body';
@@ -152,7 +148,9 @@ function roleOf({ effects, sql }: Statement): 'body' | 'setup' | 'transaction' |
 
 async function* bodyOf(file: MigrationFile): AsyncGenerator<Statement[]> {
   for await (const items of readAhead(itemsOf(file)))
-    yield items.filter((item): item is Statement => 'sql' in item && roleOf(item) === 'body');
+    yield items.filter(
+      (item): item is Statement => 'sql' in item && ['body', 'keys'].includes(roleOf(item)),
+    );
 }
 
 async function parse(file: MigrationFile): Promise<Migration> {
@@ -160,9 +158,10 @@ async function parse(file: MigrationFile): Promise<Migration> {
   const refuse: Refuse = refuserOf(file);
   const isFlyway = flywayName.test(name);
   const setup: Statement[] = [];
-  const schemaStatements: Pick<Statement, 'sql'>[] = [];
+  const schemaStatements: Pick<Statement, 'line' | 'sql'>[] = [];
   const kept: Statement[] | undefined = file.sizeBytes <= maxKeptBytes ? [] : undefined;
-  let keysOffBy: Migration['keysOffBy'];
+  let dropsTable = false;
+  let keysOffAt: number | undefined;
   let turnsKeysOn = false;
   let checksKeys = false;
   let begunAt: number | undefined;
@@ -186,18 +185,17 @@ async function parse(file: MigrationFile): Promise<Migration> {
         );
       // What is kept gets a copy of its text, which would otherwise keep a whole chunk in memory.
       if (keyword === 'CREATE' || keyword === 'ALTER' || keyword === 'DROP')
-        schemaStatements.push({ sql: Buffer.from(sql) });
-      if (keyword === 'DROP' && leadingTokens(sql, 2)[1] === 'TABLE')
-        keysOffBy ??= { statement: 'DROP TABLE', line };
+        schemaStatements.push({ line, sql: Buffer.from(sql) });
+      dropsTable ||= keyword === 'DROP' && leadingTokens(sql, 2)[1] === 'TABLE';
       const role = roleOf(item);
       const action = effects.control?.action;
       if (role === 'body') kept?.push(item);
       else if (role === 'setup') setup.push({ ...item, sql: Buffer.from(sql) });
+      else if (role === 'check') checksKeys = true;
       else if (role === 'keys') {
-        const { argument = '', name } = pragmaOf(sql) ?? {};
-        if (name === 'foreign_key_check') checksKeys = true;
-        else if (isOn(argument)) turnsKeysOn = true;
-        else if (keysOffBy?.statement !== 'PRAGMA') keysOffBy = { statement: 'PRAGMA', line };
+        kept?.push(item);
+        if (isOn(pragmaOf(sql)?.argument ?? '')) turnsKeysOn = true;
+        else keysOffAt ??= line;
       } else if (action === 'begin') begunAt = line;
       else if (action === 'commit') {
         expectsTransaction ||= begunAt === undefined;
@@ -207,6 +205,8 @@ async function parse(file: MigrationFile): Promise<Migration> {
   }
   if (begunAt !== undefined && !expectsTransaction)
     refuse(begunAt, 'this BEGIN has no COMMIT: is the file complete?');
-  const statements = (): Parts => (kept === undefined ? bodyOf(file) : [kept]);
-  return { name, hash, setup, schemaStatements, statements, keysOffBy, turnsKeysOn, checksKeys };
+  const body = (): Parts => (kept === undefined ? bodyOf(file) : [kept]);
+  const switchesKeys = dropsTable || turnsKeysOn || keysOffAt !== undefined;
+  const statements = switchesKeys ? (): Parts => withKeySwitches(body()) : body;
+  return { name, hash, setup, schemaStatements, statements, keysOffAt, turnsKeysOn, checksKeys };
 }

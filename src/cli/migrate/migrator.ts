@@ -16,9 +16,8 @@ import { type Sizes, sizesOf } from './census.ts';
 import type { Migration } from './migration-files.ts';
 import type { MigrationFolder } from './migration-folder.ts';
 import { type Plan, planOf } from './migration-plan.ts';
-import { checkOrphans, countOrphans, ignoreMismatch } from './orphans.ts';
+import { causeOfOrphans, checkOrphans, countOrphans, ignoreMismatch } from './orphans.ts';
 import { schemaEditsOf } from './schema-edits.ts';
-import { SkippedActions } from './skipped-actions.ts';
 import {
   listObjects,
   type SchemaChange,
@@ -36,11 +35,8 @@ export interface MigratorOptions {
   readonly creates: boolean;
 }
 
-/** The checks that stand in for foreign keys while those are off. */
-interface KeyChecks {
-  orphans(): Promise<void>;
-  readonly skipped: SkippedActions | undefined;
-}
+/** Throws if a file has left more rows without a parent than it found. */
+type OrphanCheck = () => Promise<void>;
 
 const createRecord = `CREATE TABLE IF NOT EXISTS dqlited_migrations (
   name TEXT PRIMARY KEY NOT NULL, hash TEXT NOT NULL, applied_at TEXT NOT NULL) WITHOUT ROWID`;
@@ -233,13 +229,14 @@ export class Migrator {
     return planOf({ hashes, hasTables, history }, folder, baseline);
   }
 
-  /** Prepares the session for a file. Returns the checks of its foreign keys, if it needs any. */
-  async #setUp(file: Migration): Promise<KeyChecks | undefined> {
+  /** Prepares the session for a file. Returns the check for orphans, if it needs one. */
+  async #setUp(file: Migration): Promise<OrphanCheck | undefined> {
     await this.#run(file.setup);
-    const { keysOffBy } = file;
-    if (keysOffBy !== undefined) await this.#query('PRAGMA foreign_keys=off');
+    const cause = await causeOfOrphans(file, (sql) => this.#query(sql));
+    // This decides only under a leader that ignores the file's switches. See key-switches.ts.
+    if (cause !== undefined) await this.#query('PRAGMA foreign_keys=off');
     else if (file.turnsKeysOn) await this.#query('PRAGMA foreign_keys=on');
-    if (keysOffBy === undefined && !file.checksKeys) return undefined;
+    if (cause === undefined && !file.checksKeys) return undefined;
     const allowsOrphans =
       (await settingsOf(this.#runner, this.#signal))?.['foreign-keys'] === 'off';
     if (allowsOrphans && !file.checksKeys) return undefined;
@@ -251,22 +248,15 @@ export class Migrator {
     ];
     const wayOut = `${remedies.join(' and ')} to allow this`;
     if (before === undefined) return undefined;
-    const isUnasked = keysOffBy?.statement === 'DROP TABLE' && !allowsOrphans;
-    return {
-      orphans: async () => checkOrphans(before, await this.#query(countOrphans), keysOffBy, wayOut),
-      skipped: isUnasked ? new SkippedActions(file, (sql) => this.#query(sql)) : undefined,
-    };
+    return async () => checkOrphans(before, await this.#query(countOrphans), cause, wayOut);
   }
 
-  async #apply(file: Migration, check: KeyChecks | undefined): Promise<void> {
+  async #apply(file: Migration, check: OrphanCheck | undefined): Promise<void> {
     // Only DROP and ALTER remove objects, but any later file may bring them back.
     const isWatched = [...this.#ran.values()].some(Boolean) || schemaEditsOf(file).length > 0;
     const before = isWatched ? await this.#query(listObjects) : undefined;
-    const run = (statements: readonly Statement[]): Promise<void> => this.#run(statements);
-    for await (const statements of file.statements())
-      await (check?.skipped?.run(statements, run) ?? run(statements));
-    await check?.orphans();
-    check?.skipped?.check();
+    for await (const statements of file.statements()) await this.#run(statements);
+    await check?.();
     this.#ran.set(file, before && { file, before, after: await this.#query(listObjects) });
     await this.#commit([file]);
   }

@@ -1,6 +1,35 @@
 import { Failure } from '../../base/errors.ts';
+import { leadingTokens } from '../../base/sql-kinds.ts';
+import { foldedName } from '../../base/sql-names.ts';
 import { SqlError } from '../../wire/client-error.ts';
 import type { Migration } from './migration-files.ts';
+import { type SchemaEdit, schemaEditsOf } from './schema-edits.ts';
+
+const listParents = `SELECT DISTINCT fk."table" FROM main.sqlite_master child,
+  pragma_foreign_key_list(child.name, 'main') fk WHERE child.type = 'table'`;
+
+/** Says which statement of a file can leave rows without a parent. Returns undefined if none can. */
+export async function causeOfOrphans(
+  { keysOffAt, schemaStatements }: Migration,
+  query: (sql: string) => Promise<string[][]>,
+): Promise<string | undefined> {
+  if (keysOffAt !== undefined)
+    return `The PRAGMA in line ${keysOffAt} turns foreign keys off, so no ON DELETE or ON UPDATE action runs`;
+  const isDrop = ({ type, verb }: SchemaEdit): boolean => verb === 'drop' && type === 'table';
+  if (!schemaEditsOf({ schemaStatements }).some(isDrop)) return undefined;
+  const parents = new Set((await query(listParents)).flat().map(foldedName));
+  for (const statement of schemaStatements) {
+    // The file itself may add a reference to the table that it drops, or rename a parent first.
+    const tokens = leadingTokens(statement.sql, Number.POSITIVE_INFINITY);
+    for (const [at, token] of tokens.entries())
+      if (tokens[at - 1] === 'REFERENCES') parents.add(foldedName(token));
+    const [edit] = schemaEditsOf({ schemaStatements: [statement] });
+    if (edit === undefined || !parents.has(edit.name)) continue;
+    if (isDrop(edit)) return `The DROP TABLE in line ${statement.line} runs no ON DELETE action`;
+    if (edit.rename !== undefined && edit.rename.column === undefined) parents.add(edit.rename.to);
+  }
+  return undefined;
+}
 
 /** Counts the rows whose parent is missing: child table, parent table, whether that exists, rows. */
 export const countOrphans = `SELECT "table", parent,
@@ -16,13 +45,14 @@ const goneTableAdvice =
 
 /**
  * Compares the totals, because a rename moves old orphans from one table to another.
+ * @param cause see `causeOfOrphans`
  * @param wayOut how to apply the file nonetheless
  * @throws Failure if there are more orphans than before
  */
 export function checkOrphans(
   before: Orphans,
   after: Orphans,
-  keysOffBy: Migration['keysOffBy'],
+  cause: string | undefined,
   wayOut: string,
 ): void {
   if (total(after) <= total(before)) return;
@@ -33,12 +63,8 @@ export function checkOrphans(
   const isGone = !Number(hasParent);
   const sentences = [
     `FOREIGN KEY constraint failed: afterwards, rows of ${child} refer to ${isGone ? `the table ${parent}, which is gone` : `missing rows of ${parent}`}`,
-    keysOffBy &&
-      `The ${keysOffBy.statement} in line ${keysOffBy.line} turns foreign keys off for the whole file, so no ON DELETE or ON UPDATE action runs`,
+    cause,
     isGone ? goneTableAdvice : `Change the rows of ${child} explicitly in this file`,
-    !isGone &&
-      keysOffBy?.statement === 'DROP TABLE' &&
-      'If the dropped table is temporary, just leave out the DROP',
     `Otherwise, ${wayOut}`,
   ];
   throw new Failure(sentences.filter(Boolean).join('. '));

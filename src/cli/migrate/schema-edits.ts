@@ -16,7 +16,9 @@ export interface SchemaEdit {
 const maxTokens = 10;
 
 /** Lists the statements of a file that may remove or rename an object. */
-export function schemaEditsOf({ schemaStatements }: Migration): SchemaEdit[] {
+export function schemaEditsOf({
+  schemaStatements,
+}: Pick<Migration, 'schemaStatements'>): SchemaEdit[] {
   return schemaStatements.flatMap(({ sql }): SchemaEdit[] => {
     const [verb, type = '', ...tokens] = leadingTokens(sql, maxTokens).map(foldedName);
     if (verb !== 'drop' && verb !== 'alter') return [];
