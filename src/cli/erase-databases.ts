@@ -2,7 +2,7 @@ import {
   acceptErasure,
   confirmErasure,
   refuseIfRepeated,
-  untilErasable,
+  refuseIfStarting,
 } from '../archive/erasure/acceptance.ts';
 import {
   type ArchivedDatabase,
@@ -117,10 +117,7 @@ export async function eraseDatabases(
     }
     if (found.some(({ state }) => state !== 'erased')) {
       await confirmErasing(terminal, options, chosen, later);
-      // The obstacle is too long for a line that is redrawn, and becomes the error if it lasts.
-      await untilErasable(archive, nodeClock, () =>
-        progress.show('checking whether the cluster is still running'),
-      );
+      if (isCurrent && !options.clusterGone) await refuseIfStarting(archive);
       await refuseIfRepeated(await archive.timelines(), timelines, found);
       await acceptErasure(archive, timelines, found);
       progress.end();

@@ -1,59 +1,25 @@
 import { randomBytes } from 'node:crypto';
-import type { Clock } from '../../base/clock.ts';
 import { Failure } from '../../base/errors.ts';
 import type { Index } from '../../base/ids.ts';
-import { sleep } from '../../base/sleep.ts';
 import type { Archive } from '../format/archive.ts';
 import { type Holder, holderOf } from '../format/holder.ts';
 import { draftsOf, indexInId, isPending, numberOf } from '../format/names.ts';
 import type { Timeline } from '../format/timeline.ts';
-import { renewalMs } from '../lease/writer-lease.ts';
 import type { FoundTenure } from './archived-databases.ts';
 
-/** By this time after a lease's last renewal or the end of its rest, a member would have taken it. */
-export const takeoverMs = 30_000;
-const pollMs = 500;
-
-/**
- * Waits until no member would miss an erasure, which is also so if none is running.
- * @throws Failure if a running cluster is not ready
- */
-export async function untilErasable(
-  archive: Archive,
-  clock: Clock,
-  onWait: () => void,
-): Promise<void> {
-  const first = await holderOf(archive);
-  const { ageMs = 0, completeMs = Date.now(), released = true, restMs = 0 } = first ?? {};
-  // Watch the lease for a moment even if it looks old, because its writer's clock may be wrong.
-  const dueInMs = completeMs + ageMs + takeoverMs + (released ? 0 : restMs) - Date.now();
-  const stoppedAt =
-    clock.now() + Math.max(renewalMs + pollMs, Math.min(dueInMs, takeoverMs + restMs));
-  for (let renewedAt: number | undefined; ; await sleep(clock, pollMs)) {
-    const holder = await holderOf(archive);
-    const obstacle = await obstacleIn(archive, holder);
-    if (obstacle === undefined) return;
-    if (holder?.run !== first?.run || holder?.renewal !== first?.renewal) renewedAt ??= clock.now();
-    if (renewedAt === undefined && clock.now() >= stoppedAt) return;
-    // A writer that has just begun a timeline needs a moment to publish it.
-    if (renewedAt !== undefined && clock.now() - renewedAt > 2 * renewalMs)
-      throw new Failure(`nothing was erased, because ${obstacle}`);
-    onWait();
-  }
-}
-
-async function obstacleIn(
-  archive: Archive,
-  holder: Holder | undefined,
-): Promise<string | undefined> {
-  if (holder === undefined) return 'the archive names no writer';
+/** @throws Failure if the writer is starting a timeline, which would miss an erasure */
+export async function refuseIfStarting(archive: Archive): Promise<void> {
+  const holder = await holderOf(archive);
+  if (holder === undefined || holder.released) return;
   const newest = (await archive.newestTimeline()).name;
   let begun = holder.begun ?? newest;
   for (const one of await archive.unpublishedTimelines()) {
     if (one.name > begun && (await one.snapshots()).length > 0) begun = one.name;
   }
-  if (begun <= newest) return undefined;
-  return `the cluster is starting timeline ${numberOf(begun)}: try again once \`dqlited backup list\` shows it`;
+  if (begun <= newest) return;
+  throw new Failure(
+    `nothing was erased, because the cluster is starting timeline ${numberOf(begun)}: try again once \`dqlited backup list\` shows it`,
+  );
 }
 
 /**

@@ -3,8 +3,9 @@ import { sleep } from '../../base/sleep.ts';
 import type { Archive } from '../format/archive.ts';
 import { type Holder, holderOf } from '../format/holder.ts';
 import { renewalMs } from '../lease/writer-lease.ts';
-import { takeoverMs } from './acceptance.ts';
 
+/** By this time after a lease's last renewal, another member would have taken it. */
+const takeoverMs = 30_000;
 const pollMs = 500;
 /** A shorter wait is not worth a request to the cluster. */
 const minHurriedMs = 2000;

@@ -14,7 +14,7 @@ import { type UnfinishedTimeline, unfinishedAfter } from '../format/unfinished-t
 export const catchUpTimeoutMs = 10_000;
 const retryMs = 500;
 /** An idle writer withdraws its lease's `idleUntilMs` within this time after a write. */
-export const wakeMs = 5000;
+const wakeMs = 5000;
 /**
  * The longest time span of one archived log object (piece). A piece is named after the time of its
  * last transaction, but one that was merged from smaller pieces may also hold transactions from
