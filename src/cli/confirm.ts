@@ -34,7 +34,7 @@ export function yesOption(action: string): Option {
 export function acrossDropOption(): Option {
   return new Option(
     '--across-drop',
-    'write into the database even if it has been dropped and created again since the data was backed up',
+    'put the data under its name even if that has passed to another database since the backup',
   );
 }
 

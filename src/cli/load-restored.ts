@@ -4,7 +4,7 @@ import { LeaderAccess } from '../admin/leader-access.ts';
 import type { Replaces } from '../admin/load.ts';
 import type { RestoredFile } from '../admin/offline/restoration.ts';
 import { isExpected, UsageError } from '../base/errors.ts';
-import { problemOfSetting } from '../protocol/database-settings.ts';
+import { inheritedValue, problemOfSetting } from '../protocol/database-settings.ts';
 import { requoteFile } from '../sqlite-file/requote-file.ts';
 import { withSqliteFile } from '../sqlite-file/sqlite-file.ts';
 import { DropGuard } from '../undo/drop-guard.ts';
@@ -19,20 +19,22 @@ import type { ServersOptions } from './shared-options.ts';
 export interface LiveTarget {
   readonly name: string;
   readonly replaces: Replaces;
-  /** Whether it must be the restored database itself, if it exists. */
-  readonly isGuarded: boolean;
+  /** If not, the user has chosen to move data from one database to another. */
+  readonly isSameName: boolean;
 }
 
-/** Loads a restored database into the running cluster. If that creates it, it gets its settings. */
+/** Loads a restored database into the running cluster. A new or recreated one gets its settings. */
 export async function loadRestored(
   terminal: Terminal,
   file: RestoredFile,
-  { isGuarded, name, replaces }: LiveTarget,
-  options: ServersOptions,
+  { isSameName, name, replaces }: LiveTarget,
+  options: ServersOptions & { readonly acrossDrop?: boolean },
 ): Promise<void> {
   const { dial, servers, timeout } = options;
   const leader = new LeaderAccess(servers, dial, signalOf({ timeoutMs: timeout }));
-  const check = isGuarded ? lifetimeCheck(terminal, file, name, leader) : undefined;
+  const askGuard = guardOf(terminal, file, name, leader);
+  const isGuarded = isSameName && !options.acrossDrop;
+  const check = isGuarded ? () => askGuard('check') : undefined;
   const exists = await (check?.() ?? new Databases(leader).exists(name));
   const archived = Object.fromEntries(
     [...file.settings].filter((row) => row[0] !== 'access' && !problemOfSetting(...row)),
@@ -42,12 +44,22 @@ export async function loadRestored(
     template: exists ? undefined : archived,
     onOpen: check,
   } as const;
-  const keepsRule = target.template?.['double-quoted-strings'] === 'on';
+  const isRecreated = isSameName && !isGuarded && exists && (await askGuard('showsDrop'));
+  const kept = (isRecreated && (await askForSettings(leader, name, undefined, 'own'))) || undefined;
+  const brought = Object.entries(archived).filter(([setting]) => kept && !(setting in kept));
+  const set = (setting: string, value: string): Promise<unknown> =>
+    // The report at the end names a setting that this user may not change.
+    askForSettings(leader, name, { name: setting, value }).catch(() => {});
+  const rules = target.template ?? (kept && { ...archived, ...kept });
+  const keepsRule = rules?.['double-quoted-strings'] === 'on';
   const conversions = file.mayHaveQuotedStrings && !keepsRule ? await requoteFile(file.path) : [];
   try {
+    // The settings come first, so that no write meets the data without them.
+    for (const row of brought) await set(...row);
     // The cluster has held these pages, so it takes them back whatever our SQLite makes of them.
     await importFile(terminal, name, file.path, target, { ...options, skipCheck: true });
   } catch (error) {
+    for (const [setting] of brought) await set(setting, inheritedValue);
     // The leader refuses a load if the name has passed on meanwhile, which the check explains better.
     const isRefused = error instanceof ClientError && error.code === 'refused';
     if (isRefused || error instanceof UsageError) await check?.();
@@ -56,17 +68,17 @@ export async function loadRestored(
   for (const note of conversions) say(terminal, note);
   // The database has been restored by now, so a leader that cannot tell must not fail the command.
   const own = await askForSettings(leader, name, undefined, 'own').catch(() => undefined);
-  if (own !== undefined) reportSettings(terminal, name, archived, own, !exists);
+  if (own !== undefined) reportSettings(terminal, name, archived, own, exists ? kept : {});
   await warnOfDamage(terminal, name, file.path);
 }
 
-/** Returns a function that calls `DropGuard.check`, and shows its progress. */
-function lifetimeCheck(
+/** Returns a function that asks a `DropGuard`, and shows its progress. */
+function guardOf(
   terminal: Terminal,
   { archive, position }: RestoredFile,
   database: string,
   leader: LeaderAccess,
-): () => Promise<boolean> {
+): (question: 'check' | 'showsDrop') => Promise<boolean> {
   const progress = new ProgressBar(terminal, 'looking for a later drop');
   let readBytes = 0;
   const onRead = (sizeBytes: number): void => {
@@ -74,15 +86,16 @@ function lifetimeCheck(
     progress.show(readBytes, undefined);
   };
   const guard = new DropGuard({ archive, database, after: position, onRead });
-  return () => guard.check(leader).finally(() => progress.end());
+  return (question) => guard[question](leader).finally(() => progress.end());
 }
 
+/** @param kept the values that the target had set itself, or undefined if it keeps all its settings */
 function reportSettings(
   terminal: Terminal,
   name: string,
   archived: Settings,
   own: Settings,
-  isNew: boolean,
+  kept: Settings | undefined,
 ): void {
   const listed = (areInEffect: boolean): string =>
     Object.entries(archived)
@@ -90,9 +103,10 @@ function reportSettings(
       .map((row) => row.join(' '))
       .join(', ');
   const [given, lacking] = [listed(true), listed(false)];
-  if (isNew && given !== '') say(terminal, `${name} has its archived settings: ${given}`);
+  if (kept && given !== '') say(terminal, `${name} has its archived settings: ${given}`);
   if (lacking === '') return;
-  const reason = isNew ? 'only a manager can choose its limits' : 'it keeps its current ones';
+  const isRefused = kept && Object.keys(archived).some((setting) => !(setting in own));
+  const reason = isRefused ? 'only a manager can choose them' : 'it keeps its current ones';
   say(
     terminal,
     `warning: ${name} lacks these archived settings, because ${reason}: ${lacking}; \`dqlited database set\` applies them`,

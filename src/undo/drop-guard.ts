@@ -52,6 +52,12 @@ export class DropGuard {
     return true;
   }
 
+  /** Returns true if the name has a database, and the archive shows that it is a later one. */
+  async showsDrop(leader: LeaderAccess): Promise<boolean> {
+    await this.check(leader).catch(() => {});
+    return this.#found?.kind === 'dropped';
+  }
+
   /**
    * Like `check`, for a caller that holds the write lock, which a drop would need. Returns false if
    * the caller must release the lock, call `check` and try again.

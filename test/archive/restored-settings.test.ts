@@ -36,8 +36,8 @@ await admin.command('database', 'drop', 'shop', '--yes');
 await admin.command('backup', 'snapshot');
 
 const source = ['--from', archive, '--at', new Date(atMs).toISOString(), '--database', 'shop'];
-const restoreAs = (caller: Caller, name: string) =>
-  caller.command('restore', ...source, '--as', name);
+const restoreAs = (caller: Caller, name: string, ...flags: string[]) =>
+  caller.command('restore', ...source, '--as', name, ...flags);
 
 t.test('a new database gets the settings of that time, except access', async (t) => {
   t.match(
@@ -47,6 +47,31 @@ t.test('a new database gets the settings of that time, except access', async (t)
   t.match(await settingsOf('shop'), /ids +ordered.*foreign-keys +off.*100MB.*access +read-write/s);
   await admin.command('sql', 'shop', "REPLACE INTO users VALUES (1, 'Anna')");
   t.match(await admin.command('sql', 'shop', 'SELECT count(*) FROM orders'), /\b3\b/);
+});
+
+t.test('a recreated database gets the settings that it has not set itself', async (t) => {
+  await admin.command('database', 'drop', 'shop', '--yes');
+  await admin.command('sql', 'shop', 'CREATE TABLE users (id INTEGER PRIMARY KEY, name)');
+  await admin.command('database', 'set', 'shop', 'max-size', '8kB');
+  t.match(await restoreAs(admin, 'shop', '--across-drop', '--yes'), /^1 .*max-size/s);
+  t.match(await settingsOf('shop'), /foreign-keys +auto/, 'a failure leaves them as they were');
+  await admin.command('database', 'set', 'shop', 'max-size', '200MB');
+  t.match(
+    await restoreAs(admin, 'shop', '--across-drop', '--yes'),
+    /^0 .*settings: foreign-keys off, statement-timeout 1min\n.*current ones: max-size 100MB/s,
+  );
+  t.match(await settingsOf('shop'), /foreign-keys +off.*200MB.*access +read-write/s);
+  await admin.command('sql', 'shop', "REPLACE INTO users VALUES (1, 'Anna')");
+  t.match(await admin.command('sql', 'shop', 'SELECT count(*) FROM orders'), /\b3\b/);
+});
+
+t.test('without a drop, --across-drop changes no setting', async (t) => {
+  await admin.command('backup', 'snapshot');
+  const at = new Date().toISOString();
+  await admin.command('backup', 'snapshot');
+  await admin.command('database', 'set', 'shop', 'foreign-keys', 'default');
+  t.match(await restoreAs(admin, 'shop', '--at', at, '--across-drop', '--yes'), /^0 /);
+  t.match(await settingsOf('shop'), /foreign-keys +auto/);
 });
 
 t.test('an existing database keeps its own, and the command says so', async (t) => {

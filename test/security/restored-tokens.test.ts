@@ -43,6 +43,7 @@ const issue = (story: string, name: string, claims = {}) =>
 
 await period(async () => {
   for (const name of ['kept', 'leaked', 'reused', 'target', 'source']) await create(name);
+  await must('database', 'set', 'target', 'access', 'read-only');
   issue('untouched', 'kept');
   issue('leaked', 'leaked');
   issue('of a holder', 'kept', { sub: 42 });
@@ -113,8 +114,12 @@ async function restore(t: Test, from: string, args: string[], serverFlags: strin
   t.teardown(() => server.kill());
   const revoked = /created after that point: (.*)/.exec(err)?.[1].split(', ') ?? [];
   const reused = /the earlier ones again: ([^;]*)/.exec(err)?.[1];
-  return { server, revoked, reused, warnings: err.match(/replace the key.*/g) ?? [] };
+  const lifts = [...err.matchAll(/until you run: dqlited (.*)/g)].map(([, words]) => words);
+  return { server, revoked, reused, lifts, warnings: err.match(/replace the key.*/g) ?? [] };
 }
+
+const readWithNewToken = (name: string) =>
+  new Caller(address, tokenFor([name])).http(name, 'SELECT * FROM t');
 
 /** Returns a copy of the archive with corrupt and missing objects. */
 async function damaged(t: Test, corrupt: string[], missing: string[] = []): Promise<string> {
@@ -126,14 +131,23 @@ async function damaged(t: Test, corrupt: string[], missing: string[] = []): Prom
 }
 
 t.test('later revocations last, and the names that were created later are revoked', async (t) => {
-  const { reused, revoked, warnings } = await restore(t, archive, at);
+  const { lifts, reused, revoked, warnings } = await restore(t, archive, at);
   t.strictSame([revoked, warnings], [['new', 'newest', 'reused', 'target'], []]);
   t.equal(reused, 'reused, target', 'these hold their earlier databases');
   t.strictSame(await validTokens(), ['untouched', 'replacement']);
-  t.match(
-    await new Caller(address, tokenFor(['reused'])).http('reused', 'SELECT * FROM t'),
-    /^200/,
-  );
+  t.match(await readWithNewToken('kept'), /^200/);
+  t.match(await readWithNewToken('reused'), /^403/, 'the later owner of a name is kept out');
+  t.strictSame(lifts, [
+    'database set reused access default',
+    'database set target access read-only',
+  ]);
+  await must(...lifts[0].split(' '));
+  t.match(await readWithNewToken('reused'), /^200/);
+});
+
+t.test('with --across-drop, a name that has passed on stays open', async (t) => {
+  await restore(t, archive, [...at, '--across-drop']);
+  t.match(await readWithNewToken('reused'), /^200/);
 });
 
 t.test('a snapshot stands in for a damaged log, and any revocation may be a drop', async (t) => {

@@ -13,7 +13,7 @@ import { extentOf } from '../../archive/restore/restore-plan.ts';
 import { sleep } from '../../base/sleep.ts';
 import { firstValidSecondAt, msUntilIssuedFrom } from '../../gateway/access/grant.ts';
 import { areRelated } from '../../protocol/cluster-lineage.ts';
-import { settingsDatabase } from '../../protocol/database-settings.ts';
+import { inheritedValue, settingsDatabase } from '../../protocol/database-settings.ts';
 import { importTargetOf, isInternalName } from '../../protocol/internal-files.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import {
@@ -32,6 +32,8 @@ interface RestoreSource {
   readonly archive: Archive;
   readonly restored: Restored;
   readonly beforeMs?: number | undefined;
+  /** Set if a name's later owner may use the earlier database. */
+  readonly acrossDrop?: boolean | undefined;
 }
 
 /** What `addLaterRevocations` has done. */
@@ -40,14 +42,16 @@ export interface LaterRevocations {
   readonly revoked: readonly string[];
   /** The revoked names under which the restore has brought back an earlier database. */
   readonly reused: readonly string[];
+  /** Those of them that now have `access none`, each with the value that it had. */
+  readonly suspended: readonly (readonly [name: string, access: string])[];
   /** Why revocations or names may be missing. */
   readonly problems: readonly string[];
 }
 
 /**
  * Gives the restored databases every revocation in the location, and revokes the names that were
- * created after the restored point. Damage never makes this fail, because it may be the very reason
- * for the restore.
+ * created after the restored point. It suspends those that exist, because logins grant them by name.
+ * Damage never makes this fail, because it may be the very reason for the restore.
  */
 export async function addLaterRevocations(
   files: DatabaseFiles,
@@ -67,17 +71,23 @@ export async function addLaterRevocations(
   const reused = created.filter((name) => existing.has(name)).map(textOfName);
   const second = firstValidSecondAt(Date.now());
   const rows = new Map(created.map((name) => [name, String(second)]));
-  const after = withRevocationsOf(settings, new Map([[revocationOwners.database, rows]]));
-  if (after !== before) {
+  const after = new Map(withRevocationsOf(settings, new Map([[revocationOwners.database, rows]])));
+  const suspended = created
+    .filter((name) => existing.has(name) && !source.acrossDrop)
+    .map((name) => {
+      after.set(name, new Map(before.get(name)).set('access', 'none'));
+      return [textOfName(name), before.get(name)?.get('access') ?? inheritedValue] as const;
+    });
+  if (settings !== before || created.length > 0) {
     if (file !== undefined && !(await isInternalDatabase(settingsDatabase, file.path))) {
       const problem = `a user's database was named ${settingsDatabase} at that time`;
-      return { revoked: [], reused, problems: [problem] };
+      return { revoked: [], reused, suspended: [], problems: [problem] };
     }
     files.open(settingsDatabase).applyRemote(pagesOfSettings(after));
   }
   // As with any revocation, a token that is issued afterwards must work.
   if (created.length > 0) await sleep(nodeClock, msUntilIssuedFrom(second, Date.now()));
-  return { revoked: created.map(textOfName), reused, problems };
+  return { revoked: created.map(textOfName), reused, suspended, problems };
 }
 
 function isClientsName(name: string): boolean {

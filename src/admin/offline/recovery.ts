@@ -1,12 +1,13 @@
 import { stat } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
 import type { Archive } from '../../archive/format/archive.ts';
+import { hasSeenArchive } from '../../archive/format/known-archive.ts';
 import { UsageError } from '../../base/errors.ts';
 import type { Index, Term } from '../../base/ids.ts';
 import { nullLogger } from '../../base/logger.ts';
 import { openRaftStore } from '../../cluster/consensus/raft-storage.ts';
 import { encodeConfiguration } from '../../protocol/configuration.ts';
-import type { Server } from '../../protocol/log.ts';
+import type { EntryName, Server } from '../../protocol/log.ts';
 import { archiveNameOf } from '../../protocol/report.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
 import { readPin, writePin } from '../../storage/directory/address-pin.ts';
@@ -14,7 +15,7 @@ import type { Identity } from '../../storage/directory/app-files.ts';
 import { newClusterName } from '../../storage/directory/bootstrap.ts';
 import { clearClone, readOriginal } from '../../storage/directory/clone-marker.ts';
 import { DataDirectory } from '../../storage/directory/directory.ts';
-import { removeLogNotes } from '../../storage/directory/log-notes.ts';
+import { readLogNotes, removeLogNotes } from '../../storage/directory/log-notes.ts';
 import { recordLoss } from '../../storage/directory/losses.ts';
 import { milestonesName } from '../../storage/directory/milestone-file.ts';
 import { clearUnadmitted } from '../../storage/directory/unadmitted.ts';
@@ -177,14 +178,14 @@ async function withArchivedEntries(
   const { directory, lastIndex, loss } = planned;
   const catchesUp =
     catchUp === 'always' || (catchUp === 'unlessCopy' && planned.archive !== undefined);
-  const archivedEnd = catchesUp ? await archivedEndAfter(archive, lastIndex) : undefined;
+  const archivedEnd = catchesUp ? await findArchivedEnd(archive, planned) : undefined;
   if (archive === undefined || (archivedEnd ?? loss) === undefined) return planned;
   const options = { disk: new NodeDisk(), directory, archive, archivedEnd, isRecovery: true };
   const why = loss ?? 'the archive had later entries than the log';
   const rebuilt = await (dryRun ? tryRebuild(options) : rebuild(options, why));
   if (rebuilt === undefined && archivedEnd !== undefined) {
     throw new UsageError(
-      `the archive has entries up to ${archivedEnd.index}, but they do not continue the log in ${directory}: use \`dqlited restore\`, or omit --backup-to and DQLITED_BACKUP_TO to go on without them`,
+      `the archive has entries up to ${archivedEnd.index}, but they do not continue the log in ${directory}: use \`dqlited restore\`, or pass --without-archive to go on without them`,
     );
   }
   if (rebuilt === undefined) return planned;
@@ -198,6 +199,26 @@ async function withArchivedEntries(
     archivedEntries: meta.index - lastIndex,
     loss: rebuilt.loss,
   };
+}
+
+/** @throws UsageError if the server has had an archive that cannot be consulted */
+async function findArchivedEnd(
+  archive: Archive | undefined,
+  { directory, lastIndex }: Recovery,
+): Promise<EntryName | undefined> {
+  const refuse = (cause: string): never => {
+    throw new UsageError(
+      `the archive may have writes that this server lacks, but ${cause}: name it with --backup-to, or pass --without-archive to go on without it`,
+    );
+  };
+  const unreadable = ({ message }: Error): never => refuse(`it cannot be read (${message})`);
+  if (hasSeenArchive(directory)) {
+    // A copy is never given the archive of its original.
+    if (archive === undefined && !(await readLogNotes(new NodeDisk(), directory)).isLiveCopy)
+      refuse('the data directory does not say how to reach it, as with any bucket');
+    if (await archive?.isEmpty().catch(unreadable)) refuse('it is missing, or not mounted');
+  }
+  return archivedEndAfter(archive, lastIndex).catch(unreadable);
 }
 
 /**

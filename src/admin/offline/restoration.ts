@@ -167,7 +167,7 @@ interface RestoredCluster extends Restored {
  * @throws UsageError if the directory already holds data
  */
 export async function restoreToDirectory(
-  request: RestoreRequest,
+  request: RestoreRequest & { readonly acrossDrop?: boolean | undefined },
   directory: string,
   address: string,
 ): Promise<RestoredCluster> {

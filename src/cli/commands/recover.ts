@@ -1,5 +1,6 @@
 import { type Command, InvalidArgumentError } from 'commander';
-import type { Recovery, RecoveryOptions } from '../../admin/offline/recovery.ts';
+import type { Recovery } from '../../admin/offline/recovery.ts';
+import { UsageError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Role, Server } from '../../protocol/log.ts';
 import { choice, memberAddress, unsigned64 } from '../../settings/setting-kinds.ts';
@@ -17,6 +18,7 @@ import { parserOf } from '../shared-options.ts';
 interface RecoverOptions extends ConfirmOptions, OwnArchiveOptions {
   readonly member?: readonly Server[];
   readonly newArchive?: boolean;
+  readonly withoutArchive?: boolean;
   readonly dryRun?: boolean;
 }
 
@@ -49,9 +51,10 @@ export function addRecoverCommand(program: Command, terminal: Terminal): void {
     .addOption(
       locationOption(
         '--backup-to <DIR|URL>',
-        "first add the writes that this server lacks from the cluster's archive",
+        'first add the writes that this server lacks from this archive (default: the directory that the server has used)',
       ),
     )
+    .option('--without-archive', 'give up any writes that only the archive has')
     .option('--dry-run', 'show the changes without applying them')
     .addOption(yesOption('changing the membership'))
     .addHelpText(
@@ -61,7 +64,7 @@ Do not use this command if a majority of the voters can still be started: start 
 
 Otherwise stop all servers, and recover the server with the newest log. \`dqlited doctor DIR\` shows the
 last entry of a log: the newest log has the highest term, with ties broken by the highest index. Any data
-that existed only on the lost servers is gone, unless --backup-to names an archive that has it.
+that existed only on the lost servers is gone, unless the archive has it.
 
 On Kubernetes, follow "The majority is lost" in docs/operations/kubernetes-runbooks.md.
 
@@ -74,9 +77,14 @@ Examples:
     const { openOwnArchive } = await import('../../admin/offline/own-archive.ts');
     const { recoverDataDirectory } = await import('../../admin/offline/recovery.ts');
     const dryRun = options.dryRun === true;
-    const { newArchive } = options;
-    const source = await openOwnArchive(directory, archiveAccessOf(options, terminal));
-    const common = { newArchive, source, catchUp: catchUpOf(command) };
+    const { newArchive, withoutArchive } = options;
+    const isNamed = command.getOptionValueSource('backupTo') === 'cli';
+    if (isNamed && withoutArchive) throw new UsageError('omit --backup-to or --without-archive');
+    const access = archiveAccessOf(options, terminal);
+    const source = withoutArchive ? undefined : await openOwnArchive(directory, access);
+    // A copy inherits the original's environment and files, which say nothing about what it should hold.
+    const catchUp = isNamed ? 'always' : 'unlessCopy';
+    const common = { newArchive, source, catchUp: withoutArchive ? 'never' : catchUp } as const;
     const asks = !dryRun && wouldAsk(terminal, options);
     if (asks) {
       const plan = await recoverDataDirectory(directory, options.member, {
@@ -91,13 +99,6 @@ Examples:
     if (!asks) await print(terminal, recoveryText(recovery));
     for (const line of nextSteps(recovery, dryRun)) say(terminal, line);
   });
-}
-
-/** A copy of a server inherits the original's environment, which says nothing about what the copy should hold. */
-function catchUpOf(command: Command): RecoveryOptions['catchUp'] {
-  const source = command.getOptionValueSource('backupTo');
-  if (source === undefined) return 'never';
-  return source === 'env' ? 'unlessCopy' : 'always';
 }
 
 function addMember(text: string, before: readonly Server[] = []): readonly Server[] {

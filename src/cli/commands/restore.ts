@@ -87,7 +87,10 @@ Examples:
         await restoreAs(terminal, as, database, options);
         return;
       }
-      if (options.acrossDrop) throw new UsageError('--across-drop needs --as');
+      if (options.acrossDrop && database !== undefined)
+        throw new UsageError(
+          '--across-drop does not apply to a file: add --as, or omit --database',
+        );
       if (path === undefined) {
         throw new UsageError(
           'name the file to write, or an empty data directory for all databases',
@@ -123,8 +126,8 @@ async function restoreAll(
   options: RestoreOptions,
 ): Promise<void> {
   const { restoreToDirectory } = await import('../../admin/offline/restoration.ts');
-  const { address } = options;
-  const request = requestOf(options, terminal);
+  const { acrossDrop, address } = options;
+  const request = { ...requestOf(options, terminal), acrossDrop };
   const restored = await restoring(() => restoreToDirectory(request, path, address));
   report(terminal, `wrote ${path}`, restored);
   if (restored.databaseCount === 0) {
@@ -135,7 +138,7 @@ async function restoreAll(
         : `the earliest time with any data is ${new Date(earliestMs).toISOString()}`;
     say(terminal, `warning: the cluster had no databases at that time; ${hint}`);
   }
-  const { problems, reused, revoked } = restored.revocations;
+  const { problems, reused, revoked, suspended } = restored.revocations;
   if (revoked.length > 0) {
     say(
       terminal,
@@ -145,8 +148,12 @@ async function restoreAll(
   if (reused.length > 0) {
     say(
       terminal,
-      `warning: these names seem to have passed to new databases after that point, and now hold the earlier ones again: ${reused.join(', ')}; if a name had a new owner, drop or rename its database before you issue that owner a token`,
+      `warning: these names seem to have passed to new databases after that point, and now hold the earlier ones again: ${reused.join(', ')}; if a name had a new owner, drop or rename its database before you let that owner in`,
     );
+  }
+  for (const [name, access] of suspended) {
+    const lift = `dqlited database set ${shellWord(name)} access ${access}`;
+    if (access !== 'none') say(terminal, `${name} has \`access none\` until you run: ${lift}`);
   }
   for (const problem of problems) {
     say(
@@ -189,13 +196,7 @@ async function restoreAs(
   const { loadRestored } = await import('../load-restored.ts');
   const restored = await restoring(() =>
     withRestoredFile(requestOf(options, terminal), database, (file) =>
-      // A user who names two databases has chosen to move data from one to the other.
-      loadRestored(
-        terminal,
-        file,
-        { name, replaces, isGuarded: name === database && !options.acrossDrop },
-        options,
-      ),
+      loadRestored(terminal, file, { name, replaces, isSameName: name === database }, options),
     ),
   );
   report(terminal, `restored ${database} as ${name}`, restored);

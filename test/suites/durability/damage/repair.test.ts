@@ -1,9 +1,18 @@
 // Plan: long
 
 import { execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { hasSeenArchive, writeKnownArchive } from '../../../../src/archive/format/known-archive.ts';
 import { askControl } from '../../../../src/observe/control.ts';
 import { checkCheckpoint } from '../../../../src/storage/checkpoint/check-checkpoint.ts';
 import { readCommitNote } from '../../../../src/storage/directory/commit-note.ts';
@@ -424,33 +433,60 @@ await t.test(
   },
 );
 
-await t.test('recover finds the archive in the environment, as in a pod', async (t) => {
-  const archive = join(await temporaryDirectory(t), 'archive');
-  const flags = ['--backup-to', archive, '--backup-interval', '100ms'];
-  const cluster = await TestCluster.of(t, 3, flags);
-  const leader = await cluster.leader();
-  const survivor = cluster.nodes.find((node) => node !== leader);
-  await sql(leader.process.port, 'app', 'CREATE TABLE t (v)', 'SELECT 1');
-  await cluster.untilApplied();
-  await survivor.process.stop();
-  await sql(leader.process.port, 'app', ...inserts(20), 'SELECT 1');
-  await untilArchived(archive, '20');
-  await cluster.kill(cluster.running);
-
-  const recover = (...more) =>
-    execFileSync(
-      'env',
-      [`DQLITED_BACKUP_TO=${archive}`, program, 'recover', survivor.directory, ...more],
-      { encoding: 'utf8', stdio: 'pipe' },
+await t.test(
+  'recover finds the archive through the data directory or the environment',
+  async (t) => {
+    const archive = join(await temporaryDirectory(t), 'archive');
+    const flags = ['--backup-to', archive, '--backup-interval', '100ms'];
+    const cluster = await TestCluster.of(t, 3, flags);
+    const leader = await cluster.leader();
+    const survivor = cluster.nodes.find((node) => node !== leader);
+    await sql(leader.process.port, 'app', 'CREATE TABLE t (v)', 'SELECT 1');
+    await cluster.untilApplied();
+    await until(
+      () => hasSeenArchive(survivor.directory),
+      () => 'the survivor knows the archive',
     );
-  const catchesUp = (...more) => /from the archive +entries/.test(recover('--dry-run', ...more));
-  t.ok(catchesUp());
-  t.notOk(catchesUp('--new-archive'), 'a staging copy keeps its own state');
-  t.ok(catchesUp('--new-archive', '--backup-to', archive), 'unless the flag says otherwise');
-  recover('--yes');
-  await cluster.start(survivor);
-  t.equal(await sql(survivor.process.port, 'app', 'SELECT count(*) FROM t'), '20');
-});
+    await survivor.process.stop();
+    await sql(leader.process.port, 'app', ...inserts(20), 'SELECT 1');
+    await untilArchived(archive, '20');
+    await cluster.kill(cluster.running);
+
+    const recover = (...more) =>
+      execFileSync(
+        'env',
+        [`DQLITED_BACKUP_TO=${archive}`, program, 'recover', survivor.directory, ...more],
+        { encoding: 'utf8', stdio: 'pipe' },
+      );
+    const catchesUp = (...more) => /from the archive +entries/.test(recover('--dry-run', ...more));
+    t.ok(catchesUp());
+    t.notOk(catchesUp('--new-archive'), 'a staging copy keeps its own state');
+    t.ok(catchesUp('--new-archive', '--backup-to', archive), 'unless the flag says otherwise');
+    t.notOk(catchesUp('--without-archive'));
+
+    const plain = (...more) => dqlited(['recover', survivor.directory, '--yes', ...more]);
+    const asks = (cause) => ({
+      code: 2,
+      err: new RegExp(`${cause}.*--backup-to.*--without-archive`),
+    });
+    renameSync(archive, `${archive}-away`);
+    t.match(await plain(), asks('not mounted'));
+    writeFileSync(archive, '');
+    t.match(await plain(), asks('cannot be read'));
+    t.match(await plain('--dry-run', '--without-archive'), { code: 0 });
+    t.match(await plain('--dry-run', '--new-archive'), { code: 0 });
+    rmSync(archive);
+    renameSync(`${archive}-away`, archive);
+    const record = join(survivor.directory, 'archive.json');
+    const known = readFileSync(record);
+    await writeKnownArchive(survivor.directory, 's3://bucket/cluster', 0);
+    t.match(await plain(), asks('bucket'));
+    writeFileSync(record, known);
+    t.match(await plain(), { code: 0, out: /from the archive +entries/ });
+    await cluster.start(survivor);
+    t.equal(await sql(survivor.process.port, 'app', 'SELECT count(*) FROM t'), '20');
+  },
+);
 
 await t.test('a repair whose restart is refused tries again instead of exiting', async (t) => {
   const { directory, port, start } = await single(t, small);
