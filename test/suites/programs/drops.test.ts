@@ -23,8 +23,10 @@ const options = { skip: noReference, timeout: 300_000 + seeds * 4000 };
 t.setTimeout(3 * options.timeout);
 
 const base = await temporaryDirectory(t);
-const cluster = await TestCluster.of(t, 2);
-const leader = await cluster.leader();
+const cluster = await TestCluster.empty(t);
+const leader = await cluster.add();
+// Half of the programs reach the leader through this follower.
+await cluster.add();
 const old = await startDaemon({
   command: builtRelease(lastRelease().commit),
   directory: await temporaryDirectory(t),
