@@ -1,6 +1,10 @@
+import { importScratchOf } from '../../../src/protocol/internal-files.ts';
+import type { Node } from '../../support/test-cluster.ts';
+import { until } from '../../support/until.ts';
 import { markersIn } from './markers.ts';
 import type { Lifetime } from './model.ts';
 import { type Session, stalledQuery, webSocketSession, wireSession } from './sessions.ts';
+import { admin } from './site.ts';
 import { insertSql, selectContents } from './sql.ts';
 import type { World } from './world.ts';
 
@@ -27,23 +31,49 @@ export class Clients {
 
   /** Subscribes with the database's token. */
   async subscribe(lifetime: Lifetime): Promise<void> {
-    const world = this.#world;
     for (const route of ['changes', 'pages', 'live']) {
-      const request = {
-        path: `/db/${lifetime.name}/${route}`,
-        body: route === 'live' ? selectContents : undefined,
-      };
-      const response = await world.site.send(world.anyNode(), lifetime.token, request);
-      if (response.statusCode !== 200)
-        throw new Error(`${request.path}: status ${response.statusCode}`);
-      const subscription = { lifetime, route, text: '' };
-      response
-        .on('error', () => {})
-        .on('data', (text) => {
-          subscription.text += text;
-        });
-      this.#subscriptions.push(subscription);
+      const body = route === 'live' ? selectContents : undefined;
+      await this.#subscribe(this.#world.anyNode(), lifetime.token, { lifetime, route }, body);
     }
+  }
+
+  /**
+   * Subscribes as the administrator, whom no revocation stops, with a query that works in any database.
+   * Returns a function that checks that a snapshot has ended the query.
+   */
+  async subscribeAcrossSnapshot(lifetime: Lifetime, node: Node): Promise<() => Promise<void>> {
+    await this.#subscribe(node, admin, { lifetime, route: 'changes' });
+    const query = 'SELECT name FROM sqlite_schema';
+    const live = await this.#subscribe(node, admin, { lifetime, route: 'live' }, query);
+    return async () => {
+      const ending = lifetime.isEnded ? /"code":"(BUSY|NOT_FOUND)"/ : /"code":"BUSY"/;
+      await until(
+        () => ending.test(live.text),
+        () => live.text,
+        0.25,
+      ).catch((error) =>
+        this.#world.find('a live query outlasts a snapshot', String(lifetime), error.message),
+      );
+    };
+  }
+
+  async #subscribe(
+    node: Node,
+    credential: string,
+    { lifetime, route }: Omit<Subscription, 'text'>,
+    body?: string,
+  ): Promise<Subscription> {
+    const path = `/db/${lifetime.name}/${route}`;
+    const response = await this.#world.site.send(node, credential, { path, body });
+    if (response.statusCode !== 200) throw new Error(`${path}: status ${response.statusCode}`);
+    const subscription = { lifetime, route, text: '' };
+    response
+      .on('error', () => {})
+      .on('data', (text) => {
+        subscription.text += text;
+      });
+    this.#subscriptions.push(subscription);
+    return subscription;
   }
 
   /** Leaves a slow statement on each member, and a running one on the leader. */
@@ -91,7 +121,10 @@ export class Clients {
     this.#survivors.set(lifetime, sessions);
   }
 
-  /** Has the sessions of the predecessor, and then its token, write to a new database. */
+  /**
+   * Has the sessions of the predecessor, and then its token, write to a new database. Also looks
+   * for the predecessor's import.
+   */
   async resume(lifetime: Lifetime): Promise<void> {
     const world = this.#world;
     const { content, name, predecessor } = lifetime;
@@ -111,6 +144,10 @@ export class Clients {
       session.close();
     }
     if (predecessor === undefined) return;
+    const scratch = { path: `/db/${importScratchOf(name)}`, body: selectContents };
+    const { text } = await world.site.http(world.anyNode(), lifetime.token, scratch);
+    const leaks = world.model.leaksIn(markersIn(text), [lifetime]);
+    world.findLeaks(leaks, "an import's scratch copy", `to the owner of ${lifetime}`);
     for (const node of world.site.cluster.nodes) {
       const request = { path: `/${name}`, body: 'DELETE FROM orders WHERE 0' };
       if (!(await world.site.http(node, predecessor.token, request)).isOk) continue;

@@ -94,7 +94,7 @@ const commands: Record<string, Entry | string> = {
   'database rename': reasons.isStep,
   'database vacuum': reasons.isStep,
   'database set': reasons.isStep,
-  'backup erase': reasons.removesEvidence,
+  'backup erase': reasons.isStep,
   'cluster compact': reasons.removesEvidence,
   'database release': reasons.removesEvidence,
   'access revoke': reasons.removesEvidence,

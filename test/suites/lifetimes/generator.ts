@@ -1,9 +1,13 @@
 import { readFileSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
+import { importScratchOf } from '../../../src/protocol/internal-files.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
 import { metricOf } from '../../support/subscriber.ts';
+import { suspend } from '../../support/suspend.ts';
 import type { Node } from '../../support/test-cluster.ts';
 import type { Clients } from './clients.ts';
 import { startFollowing } from './command-probes.ts';
+import { Erasures } from './erasures.ts';
 import { type Content, type Lifetime, names } from './model.ts';
 import { checkRestoredCluster } from './restored-cluster.ts';
 import { schemaSql } from './sql.ts';
@@ -18,11 +22,15 @@ import {
   timeBetweenWrites,
 } from './writes.ts';
 
+/** A stall outlasts a command that gives up early, and ends long before another member takes over. */
+const stallMs = 8000;
+
 /** Takes seeded steps with three names, and records in the model what each of them should do. */
 export class Generator {
   readonly #world: World;
   readonly #clients: Clients;
   readonly #sweeper: Sweeper;
+  readonly #erasures: Erasures;
   /** The first deletion of each lifetime. */
   readonly #deletions = new Map<Lifetime, Deletion>();
 
@@ -31,6 +39,9 @@ export class Generator {
     async () => this.#create(await this.#vacantName()),
     () => this.#copy(),
     () => this.#rename(),
+    () => this.#killRenameBeforeDrop(),
+    () => this.#eraseRenamed(),
+    () => this.#eraseDuringStall(),
     async () => this.#begin(await this.#vacantName(), (lifetime) => this.#import(lifetime)),
     () => this.#restoreAsNew(),
     () => this.#replaceUnseen(),
@@ -47,6 +58,7 @@ export class Generator {
     this.#world = world;
     this.#clients = clients;
     this.#sweeper = sweeper;
+    this.#erasures = new Erasures(world);
   }
 
   /** Runs rounds of steps. Each round has as many sweeps as members, the last one at its end. */
@@ -64,6 +76,8 @@ export class Generator {
         await this.#sweep(sweeps + round);
       }
     }
+    this.#note('restore each database');
+    await this.#erasures.check();
     this.#note('restore the cluster to its start');
     await checkRestoredCluster(this.#world, start, first);
   }
@@ -92,6 +106,10 @@ export class Generator {
     return this.#world.pick(this.#world.model.current);
   }
 
+  #otherThan(lifetime: Lifetime): Lifetime {
+    return this.#world.pick(this.#world.model.current.filter((one) => one !== lifetime));
+  }
+
   /** Returns a name without a database, and drops one if necessary. */
   async #vacantName(): Promise<string> {
     return this.#world.model.vacantNames[0] ?? this.#drop(this.#any());
@@ -105,13 +123,19 @@ export class Generator {
     lifetime.token = world.site.tokenFor(name);
     await this.#clients.resume(lifetime);
     await this.#clients.subscribe(lifetime);
-    this.#deletions.set(lifetime, await deleteFew(world, lifetime));
+    const deletion = await deleteFew(world, lifetime);
+    this.#deletions.set(lifetime, deletion);
+    this.#noteRestorePoint(lifetime, name, deletion.since, deletion.before);
     await deleteMany(world, lifetime);
     for (const table of [lifetime.content.table, ...lifetime.content.common]) {
       await insert(world, lifetime, table);
     }
     await checkContent(world, lifetime);
     return lifetime;
+  }
+
+  #noteRestorePoint(lifetime: Lifetime, name: string, at: string, { rows }: Content): void {
+    this.#erasures.points.push({ lifetime, name, at, markers: [...rows.keys()] });
   }
 
   /** Its tables are in the opposite order of the predecessor's, so a stale schema confuses them. */
@@ -178,11 +202,99 @@ export class Generator {
   async #rename(): Promise<void> {
     const name = await this.#vacantName();
     const source = this.#any();
-    await this.#begin(name, async (renamed) => {
+    await this.#renameAfterImport(source, name, (args) => this.#world.site.must(...args));
+  }
+
+  async #renameAfterImport(
+    source: Lifetime,
+    name: string,
+    run: (args: string[]) => Promise<unknown>,
+  ): Promise<Lifetime> {
+    await this.#killImport(source);
+    return this.#begin(name, async (renamed) => {
       this.#note(`rename ${source} to ${renamed}`);
       renamed.receive(source.content);
-      await this.#end(source, () => this.#world.site.must('database', 'rename', source.name, name));
+      await this.#end(source, () => run(['database', 'rename', source.name, name]));
     });
+  }
+
+  /** Leaves both databases. The first pragma only checks the permission. */
+  async #killRenameBeforeDrop(): Promise<void> {
+    const name = await this.#vacantName();
+    const source = this.#any();
+    await this.#begin(name, async (copy) => {
+      this.#note(`kill the rename of ${source} to ${copy}`);
+      copy.receive(source.content);
+      const args = ['database', 'rename', source.name, name];
+      await this.#world.site.kill(args, ['delete_database', 'delete_database'], { cuts: true });
+    });
+  }
+
+  /** Leaves a scratch copy, in which the leader was about to rebuild an index on its own function. */
+  async #killImport(lifetime: Lifetime): Promise<void> {
+    const { site } = this.#world;
+    this.#note(`kill an import into ${lifetime}`);
+    const [content, file] = [this.#newContent(lifetime), site.newPath()];
+    sqlite(
+      file,
+      schemaSql(content),
+      'CREATE INDEX hashed ON users (lower(value)) WHERE id < 0; PRAGMA writable_schema = ON',
+      "UPDATE sqlite_schema SET sql = replace(sql, 'lower', 'sha256')",
+    );
+    await site.kill(['import', lifetime.name, file, '--yes'], ['REINDEX'], { cuts: true });
+    const at = await timeBetweenWrites();
+    this.#noteRestorePoint(lifetime, importScratchOf(lifetime.name), at, content);
+  }
+
+  /** Erases a database whose rename was killed at its very end, first under its last name alone. */
+  async #eraseRenamed(): Promise<void> {
+    const { site } = this.#world;
+    const first = await this.#create(await this.#vacantName());
+    const [name = await this.#drop(this.#otherThan(first))] = this.#world.model.vacantNames;
+    const last = await this.#renameAfterImport(first, name, (args) =>
+      site.kill(args, ['COMMIT'], { losesAnswer: true }),
+    );
+    await this.#drop(last);
+    this.#note(`erase ${last}, which was ${first}`);
+    await site.untilArchived(name);
+    const [firstId, lastId] = await this.#erasures.latestIdsOf([first.name, name]);
+    const erase = (...args: string[]) =>
+      this.#erasures.erase([first, last], [name, '--id', lastId, ...args]);
+    const refusal = (await erase()) && (await erase(first.name, '--id', firstId));
+    if (refusal !== undefined) throw new Error(`${last} is not erased: ${refusal}`);
+    await this.#create(name);
+  }
+
+  /** Erases all databases of a name, the last of which comes and goes while the writer is frozen. */
+  async #eraseDuringStall(): Promise<void> {
+    const world = this.#world;
+    const { cluster } = world.site;
+    const name = `stalled${world.steps.length}`;
+    const passBy = async (node: Node): Promise<Lifetime> => {
+      const lifetime = world.model.begin(name);
+      lifetime.receive(this.#newContent(lifetime));
+      await world.sql(lifetime, schemaSql(lifetime.content), node);
+      this.#noteRestorePoint(lifetime, name, await timeBetweenWrites(), lifetime.content);
+      await world.must({ method: 'DELETE', path: `/v1/namespaces/${name}` }, node);
+      lifetime.isEnded = true;
+      return lifetime;
+    };
+    const archived = await passBy(await cluster.leader());
+    await world.site.untilArchived(name);
+    const { archive } = await cluster.status(await cluster.leader());
+    const writer = cluster.nodes.find(({ address }) => address === archive.writer);
+    if (writer === (await cluster.leader())) await this.#transferLeadership();
+    const leader = await cluster.leader();
+    this.#note(`erase ${name} while member ${writer.id} stalls the archive`);
+    suspend(writer.process.processId);
+    const lifetimes = [archived, await passBy(leader)];
+    const erase = () => this.#erasures.erase(lifetimes, [name, '--all-dropped']);
+    const erasing = erase();
+    await Promise.race([erasing, pause(stallMs)]);
+    process.kill(writer.process.processId, 'SIGCONT');
+    const refusal = (await erasing) && (await erase());
+    if (refusal !== undefined) throw new Error(`${name} is not erased: ${refusal}`);
+    await cluster.untilApplied();
   }
 
   /** Replaces the content, which does not end the lifetime. */
@@ -230,7 +342,8 @@ export class Generator {
 
   async #restoreAsNew(): Promise<void> {
     const name = await this.#vacantName();
-    const source = this.#world.pick(this.#world.model.lifetimes.filter((one) => one.name !== name));
+    const { lifetimes } = this.#world.model;
+    const source = this.#world.pick(lifetimes.filter((one) => one.name !== name && !one.isErased));
     await this.#begin(name, (lifetime) => this.#restore(lifetime, source));
   }
 
@@ -246,7 +359,7 @@ export class Generator {
   /** Checks that an undo and a restore bring a predecessor's data back only with --across-drop. */
   async #reachAcrossDrop(): Promise<void> {
     const world = this.#world;
-    const heirs = world.model.current.filter(({ predecessor }) => predecessor !== undefined);
+    const heirs = world.model.current.filter(({ predecessor }) => predecessor?.isErased === false);
     const heir = world.pick(heirs) ?? (await this.#create(await this.#drop(this.#any())));
     const former = heir.predecessor;
     const deletion = this.#deletions.get(former);
@@ -292,6 +405,9 @@ export class Generator {
     const snapshots = () => metricOf(away.address, 'dqlited_snapshots_received_total');
     const before = await snapshots();
     await site.cluster.untilApplied();
+    const checks = [];
+    for (const one of this.#world.model.current)
+      checks.push(await this.#clients.subscribeAcrossSnapshot(one, away));
     await site.assign(away, 'spare');
     await this.#drop(former, leader);
     const heir = await this.#begin(former.name, async (lifetime) => {
@@ -302,6 +418,7 @@ export class Generator {
       await site.cluster.untilApplied();
     });
     if ((await snapshots()) === before) throw new Error(`member ${away.id} has got no snapshot`);
+    await Promise.all(checks.map((check) => check()));
     this.#note(`ask member ${away.id} about ${heir}`);
     await this.#sweeper.sweep([[away, heir]], false);
   }

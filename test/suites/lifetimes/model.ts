@@ -24,6 +24,8 @@ export class Lifetime {
   content!: Content;
   token = '';
   isEnded = false;
+  /** True once `backup erase` has said that nothing is left of it. */
+  isErased = false;
 
   constructor(id: number, name: string, predecessor: Lifetime | undefined) {
     this.id = id;

@@ -1,12 +1,13 @@
 import { lastingPort } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
 import type { Lifetime } from './model.ts';
+import { admin } from './site.ts';
 import { selectContents } from './sql.ts';
 import type { World } from './world.ts';
 
 /**
  * Restores the whole cluster to `time`, and checks that neither a token that has been revoked since
- * nor one of a later database opens anything.
+ * nor one of a later database opens anything. A name that has passed on must be suspended at first.
  * @param restored the lifetimes that existed at that time
  */
 export async function checkRestoredCluster(
@@ -22,7 +23,17 @@ export async function checkRestoredCluster(
   await ready;
   const opens = async (name: string, token: string) =>
     (await site.http(server, token, { path: `/${name}`, body: selectContents })).isOk;
-  for (const { name } of restored) {
+  for (const { isEnded, name } of restored) {
+    await until(
+      () => opens(name, admin),
+      () => `the restored ${name} is served`,
+    );
+    if (isEnded) {
+      if (await opens(name, site.tokenFor(name)))
+        world.find("a successor's new token opens a restored database", 'dqlited restore', name);
+      const body = { access: 'read-write' };
+      await site.http(server, admin, { path: `/v1/namespaces/${name}/settings`, body });
+    }
     await until(
       () => opens(name, site.tokenFor(name)),
       () => `a new token opens the restored ${name}`,

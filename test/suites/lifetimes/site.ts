@@ -9,6 +9,7 @@ import type { MemberCompaction } from '../../../src/protocol/compaction.ts';
 import { Connection } from '../../../src/wire/connection.ts';
 import { dialWithNode, loginIn } from '../../../src/wire/socket.ts';
 import { daemonCommand } from '../../support/daemon.ts';
+import { type Fault, FaultyProxy } from '../../support/faulty-proxy.ts';
 import { steadyProgram } from '../../support/steady-clock.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { TokenSigner } from '../../support/tokens.ts';
@@ -133,6 +134,26 @@ export class Site {
     const { code, output } = await this.command(...args);
     if (code !== 0) throw new Error(`dqlited ${args.join(' ')}: ${output}`);
     return output;
+  }
+
+  /**
+   * Starts a command, and kills it once its traffic has had each of these texts in turn.
+   * @param ending whether the server still gets the last of them
+   */
+  async kill(
+    args: readonly string[],
+    texts: readonly string[],
+    ending: Pick<Fault, 'cuts' | 'losesAnswer'>,
+  ): Promise<void> {
+    const proxy = await FaultyProxy.before(this.#t, this.cluster.addresses);
+    const running = this.launch(args, '', admin, proxy.addresses);
+    const faultAt = ([atText, ...rest]: readonly string[]): Fault =>
+      rest.length > 0
+        ? { atText, action: () => proxy.arm(faultAt(rest)) }
+        : { atText, ...ending, action: () => running.child.kill('SIGKILL') && running.code };
+    proxy.arm(faultAt(texts));
+    if ((await running.code) !== null)
+      throw new Error(`dqlited ${args.join(' ')} was not killed: ${running.output}`);
   }
 
   async assign({ id }: Node, role: 'voter' | 'spare'): Promise<void> {
