@@ -1,6 +1,5 @@
 import { leadingTokens, type TransactionControl } from '../../base/sql-kinds.ts';
 import type { Connection, Counts, DropReport } from '../engine.ts';
-import type { ForeignKey } from '../foreign-keys.ts';
 
 /** The effect of a CREATE, ALTER or DROP statement on a table. Names are in upper case. */
 export interface SchemaChange {
@@ -49,7 +48,7 @@ export interface AffectedTable {
   /** All names that the table has had since, because a copy may take any of them. */
   readonly names: readonly string[];
   /** The table's foreign keys through which the drop has reached it. */
-  readonly keys: readonly ForeignKey[];
+  readonly keys: readonly { readonly parent: string; readonly from: readonly string[] }[];
   /** The number of rows before the drop, or 0 if it has deleted none. */
   readonly minRows: number;
   /** Whether the transaction has saved the deleted rows, and is inserting rows again. */
