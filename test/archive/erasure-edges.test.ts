@@ -457,3 +457,17 @@ t.test('an archive in format 3 opens', async (t) => {
   t.match(await store.run('backup', 'erase', 'going'), { code: 0, out: /erasing/ });
   t.strictSame(await store.holdersOf('secret of'), []);
 });
+
+t.test('an erasure that records a rename opens', async (t) => {
+  // Never change this fixture. `trial` was renamed to `acme`, and only `acme` has been erased.
+  const fixture = join(import.meta.dirname, '../fixtures/archive/erased-rename.tar.gz');
+  const directory = await temporaryDirectory(t);
+  execFileSync('tar', ['-xzf', fixture, '--no-same-owner', '-C', directory]);
+  const empty = await ErasureStore.create(t, false);
+  const store = await empty.copy(t, filesIn(join(directory, 'archive')));
+  const erase = (...names: string[]) => store.run('backup', 'erase', ...names, '--yes');
+  t.match(await erase('acme'), { code: 2, err: /renamed from "trial"/ });
+  t.not((await store.holdersOf('secret of trial')).length, 0);
+  t.match(await erase('acme', 'trial'), { code: 0, err: /found nothing left/ });
+  t.strictSame(await store.holdersOf('secret of trial'), []);
+});
