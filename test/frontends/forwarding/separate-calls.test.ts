@@ -170,7 +170,7 @@ t.test("a script's DROP TABLE spares the rows of the tables that outlive it", as
   const copy = (table: string) => `CREATE TABLE copy AS SELECT * FROM ${table}`;
   const rebuild = (table: string) =>
     `${copy(table)}; DROP TABLE ${table}; ALTER TABLE copy RENAME TO ${table}`;
-  const refusal = /rows of \w+ depend on p; begin the script with PRAGMA foreign_keys=OFF/;
+  const refusal = /rows of \w+ depend on p; .* PRAGMA foreign_keys=OFF/;
   const scripts: [sql: string, children: number, refusal?: RegExp][] = [
     [`DROP TABLE IF EXISTS p; ${parent}; ${fill}`, 3, refusal],
     [`${copy('p')}; DROP TABLE p`, 3, refusal],
@@ -191,7 +191,7 @@ t.test("a script's DROP TABLE spares the rows of the tables that outlive it", as
     ],
     [`PRAGMA foreign_keys=OFF; DROP TABLE p; ${parent}`, 3],
     [`PRAGMA foreign_keys=ON; DROP TABLE p; ${parent}`, 0],
-    [`BEGIN; DROP TABLE p; ${parent}; COMMIT`, 0],
+    [`BEGIN; DROP TABLE p; ${parent}; COMMIT`, 3, refusal],
   ];
   for (const [at, [sql, children, error]] of scripts.entries()) {
     await plain(`drop-${at}`, schema);
