@@ -117,8 +117,8 @@ export const pragmaTable: Readonly<Record<string, PragmaTraits>> = {
 };
 
 /**
- * Another name for `foreign_keys`, under which a new value also takes effect inside a transaction.
- * The value `default` is that of the database's setting. `dqlited migrate` relies on this pragma doing
+ * Another name for `foreign_keys`, under which a new value also takes effect inside a transaction,
+ * and does not confirm a drop. The value `default` is that of the database's setting. `dqlited migrate` relies on this pragma doing
  * nothing where it is unknown, as on C dqlite and on 0.9.0.
  */
 export const switchKeysPragma = 'dqlited_foreign_keys';

@@ -13,6 +13,7 @@ export interface ForeignKey {
   readonly parent: string;
   /** The ON DELETE action, such as `CASCADE` or `SET NULL`. */
   readonly onDelete: string;
+  readonly actsOnUpdate: boolean;
   readonly from: string[];
   /** The parent's columns. One is undefined if it, or the parent itself, does not exist. */
   readonly to: (string | undefined)[];
@@ -21,7 +22,8 @@ export interface ForeignKey {
 }
 
 const keyColumns = `
-  SELECT fk.seq, child.name, fk."table", fk.on_delete, fk."from",
+  SELECT fk.seq, child.name, fk."table", fk.on_delete,
+    fk.on_update NOT IN ('NO ACTION', 'RESTRICT'), fk."from",
     (SELECT name FROM pragma_table_xinfo(fk."table", 'main')
       WHERE coalesce(name = fk."to" COLLATE NOCASE, pk = fk.seq + 1)),
     (SELECT dflt_value FROM pragma_table_xinfo(child.name, 'main')
@@ -33,9 +35,10 @@ const keyColumns = `
 export function foreignKeys(connection: CoreConnection, parentName = ''): ForeignKey[] {
   const keys: ForeignKey[] = [];
   const rows = runOwn(connection, keyColumns, parentName);
-  for (const [position, child, parent, onDelete, from, to, replacement] of rows) {
+  for (const [position, child, parent, onDelete, onUpdate, from, to, replacement] of rows) {
     const key = { child: String(child), parent: String(parent), onDelete: String(onDelete) };
-    if (position === 0n) keys.push({ ...key, from: [], to: [], replacements: [] });
+    const actsOnUpdate = onUpdate === 1n;
+    if (position === 0n) keys.push({ ...key, actsOnUpdate, from: [], to: [], replacements: [] });
     keys.at(-1)?.replacements.push(`(${replacement ?? 'NULL'})`);
     keys.at(-1)?.from.push(String(from));
     keys.at(-1)?.to.push(to === null ? undefined : String(to));

@@ -80,6 +80,12 @@ export function findTable(
   return runOwn(connection, query, name)[0]?.[0]?.toString();
 }
 
+export function hasTriggers(connection: CoreConnection, table: string): boolean {
+  const query =
+    "SELECT 1 FROM main.sqlite_master WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE";
+  return runOwn(connection, query, table).length > 0;
+}
+
 /** Returns true if a table, index, view or trigger has exactly this name, and the given type if any. */
 export function isInSchema(connection: CoreConnection, name: string, type?: 'view'): boolean {
   return (connection.hasTemporary ? ['main', 'temp'] : ['main']).some((schema) => {

@@ -277,6 +277,10 @@ t.test('a file that would lose or orphan child rows unnoticed fails', async (t) 
       /rows of posts refer to the table Teams, which is gone/,
     ],
     [
+      'DROP TABLE users; INSERT INTO posts VALUES (1); CREATE TABLE users (id INTEGER PRIMARY KEY)',
+      /no such table: main.users; .* PRAGMA foreign_keys=OFF/,
+    ],
+    [
       'DROP TABLE users',
       /users, which is gone.* rename its replacement in one file.* first remove the tables/,
     ],

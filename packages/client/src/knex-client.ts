@@ -1,3 +1,4 @@
+import { switchKeysPragma } from '../../../src/base/sql-pragmas.ts';
 import { ClientError } from '../../../src/wire/client-error.ts';
 import type { Database } from './database.ts';
 import { inTurn } from './in-turn.ts';
@@ -28,6 +29,9 @@ interface Connection extends ReservedSession {
 
 /** The connections whose BEGIN is being deferred until the transaction's first statement. */
 const beginning = new WeakSet<Connection>();
+
+/** The connections on which Knex has turned foreign keys off, to rebuild a table. */
+const rebuilding = new WeakSet<Connection>();
 
 /** The transactions that Knex has yet to end, with the error that made SQLite roll one back. */
 const transactions = new WeakMap<Connection, { rolledBackBy?: unknown }>();
@@ -110,6 +114,13 @@ async function run(
 ): Promise<Pick<RunResult, 'lastInsertId' | 'rows' | 'rowsAffected'>> {
   if (sql === 'BEGIN;') {
     beginning.add(connection);
+    return nothing;
+  }
+  if (sql === 'PRAGMA foreign_keys = OFF') rebuilding.add(connection);
+  else if (sql === 'PRAGMA foreign_keys = ON' && rebuilding.delete(connection)) {
+    // This only restores the earlier value, so it must not confirm the drops that follow.
+    if (!beginning.has(connection) && !transactions.has(connection))
+      await connection.exec(`${sql}; PRAGMA ${switchKeysPragma} = ON`);
     return nothing;
   }
   const isEnd = sql === 'COMMIT;' || sql === 'ROLLBACK';

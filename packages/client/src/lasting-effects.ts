@@ -13,9 +13,9 @@ export function refuseLastingEffects(statements: readonly Effects[]): void {
   for (const { control, setting, temporary } of statements) {
     if (temporary !== undefined) throw needsSession(temporary);
     if (setting !== undefined && !suitsPool(setting.name)) {
-      // `defer_foreign_keys` is allowed inside a transaction, because SQLite resets it when the
-      // transaction ends.
-      const endsWithText = isOpen && setting.name === 'defer_foreign_keys';
+      // `defer_foreign_keys`, and the confirmation of a drop, end with their transaction.
+      const confirmsDrop = setting.name === 'foreign_keys' && isOn(setting.argument ?? '');
+      const endsWithText = isOpen && (confirmsDrop || setting.name === 'defer_foreign_keys');
       if (!endsWithText) throw needsSession(`PRAGMA ${setting.name}`);
     }
     if (control === undefined) continue;

@@ -201,7 +201,7 @@ export class Migrator {
         }
         const { line } = this.#position;
         if (file !== undefined && isExpected(error))
-          error.message = `${file.name}${line ? `, line ${line}` : ''}: ${error.message}`;
+          error.message = `${file.name}${line ? `, line ${line}` : ''}: ${error.message}${adviceOn(error)}`;
         throw error;
       }
     }
@@ -306,6 +306,12 @@ export function isDone({ baseline, pending }: Plan): boolean {
 /** Another tool may have a table of the same name, as with `schema_migrations`. */
 function ignoreOtherColumns(error: unknown): undefined {
   if (!(error instanceof SqlError && error.message.includes('no such column'))) throw error;
+}
+
+/** SQLite adds the schema to a missing table's name only if a foreign key or a trigger refers to it. */
+function adviceOn({ message }: Error): string {
+  if (!message.startsWith('no such table: main.')) return '';
+  return '; if a foreign key refers to it, create it first, or put PRAGMA foreign_keys=OFF before this statement';
 }
 
 function ignoreRefusal(error: unknown): undefined {

@@ -3,7 +3,7 @@ import { quotedName } from '../../base/sql-names.ts';
 import type { CoreConnection } from '../engines/core.ts';
 import type { ForeignKey } from '../foreign-keys.ts';
 import { childRows, deleteActionOf, foreignKeys, withoutForeignKeys } from '../foreign-keys.ts';
-import { runOwn } from '../own-sql.ts';
+import { hasTriggers, runOwn } from '../own-sql.ts';
 import { reportActions } from './drop-report.ts';
 import type { PostponedActions } from './schema-log.ts';
 
@@ -38,9 +38,7 @@ export function applyActions(
     const action = deleteActionOf(key);
     if (!action || runOwn(connection, `${owed} LIMIT 1`, spared).length === 0) return;
     // A trigger may delete the parents of any table.
-    const triggers =
-      "SELECT 1 FROM main.sqlite_master WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE";
-    const parent = runOwn(connection, triggers, key.child).length > 0 ? undefined : key.child;
+    const parent = hasTriggers(connection, key.child) ? undefined : key.child;
     for (const next of foreignKeys(connection, parent))
       queue.push({ ...postpone(connection, next), isConfirmed });
     const write = `${action} WHERE ${referenceOf(key)} IN (${owed})`;

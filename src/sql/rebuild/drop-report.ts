@@ -2,8 +2,13 @@ import { foldCase, isSameName } from '../../base/sql-kinds.ts';
 import { quotedName } from '../../base/sql-names.ts';
 import type { CoreConnection } from '../engines/core.ts';
 import { childRows, deleteActionOf, type ForeignKey, foreignKeys } from '../foreign-keys.ts';
-import { runOwn } from '../own-sql.ts';
-import type { DropEffects, PostponedActions } from './schema-log.ts';
+import { hasTriggers, runOwn } from '../own-sql.ts';
+import type { AffectedTable, DropEffects, PostponedActions } from './schema-log.ts';
+
+/** Lists the ordinary tables, except those in which virtual tables keep their data. */
+const ordinaryTables = `SELECT name FROM main.sqlite_master AS one
+  WHERE type = 'table' AND rootpage > 0 AND name NOT GLOB 'sqlite_*' AND NOT EXISTS (
+    SELECT 1 FROM main.sqlite_master WHERE type = 'table' AND rootpage = 0 AND instr(one.name, name || '_') = 1)`;
 
 /**
  * Calls `drop`, which runs the ON DELETE actions of a table, and counts the rows that they delete or
@@ -19,14 +24,7 @@ export function reportActions(
     drop();
     return { reports: [], affected: [] };
   }
-  const reached = new Map<string, ForeignKey[]>([[table, []]]);
-  for (const parent of reached.keys()) {
-    for (const key of foreignKeys(connection, parent)) {
-      if (deleteActionOf(key) === undefined || isSameName(key.child, table)) continue;
-      reached.set(key.child, [...(reached.get(key.child) ?? []), key]);
-    }
-  }
-  reached.delete(table);
+  const reached = tablesReached(connection, table);
   const before = new Map(
     [...reached].map(([child, keys]) => [child, countRows(connection, child, keys)]),
   );
@@ -39,20 +37,46 @@ export function reportActions(
     const changed = Math.max(deleted, ...unlinked) - deleted;
     return deleted > 0 || changed > 0 ? [{ table: child, deleted, changed }] : [];
   });
-  const affected = (isConfirmed ? [] : children).map(({ deleted, table: child }) => ({
-    parent: table,
-    names: [foldCase(child)],
-    keys: reached.get(child) ?? [],
-    minRows: deleted > 0 ? (before.get(child)?.[0] ?? 0) : 0,
-    mayBeRestored: deleted > 0 && restoredBy.includes(foldCase(child)),
-  }));
+  const affected = (isConfirmed ? [] : children).map(({ deleted, table: child }): AffectedTable => {
+    const name = foldCase(child);
+    const keys = reached.get(child) ?? [];
+    // A trigger that has deleted rows for the saved ones may have a counterpart that inserts them again.
+    const isRestoring = keys.length === 0 ? restoredBy.length > 0 : restoredBy.includes(name);
+    return {
+      parent: table,
+      names: [name],
+      keys,
+      minRows: deleted > 0 ? (before.get(child)?.[0] ?? 0) : 0,
+      mayBeRestored: deleted > 0 && isRestoring,
+      wasCopied: connection.schemaLog.history.copied.includes(name) && !connection.autocommit,
+    };
+  });
   return { reports: children.length === 0 ? [] : [{ table, children }], affected };
 }
 
-/** Counts a table's rows, and then those that each SET NULL or SET DEFAULT action could change. */
+/** Returns the other tables that the actions can reach, each with the keys that lead there. */
+function tablesReached(connection: CoreConnection, table: string): Map<string, ForeignKey[]> {
+  const reached = new Map<string, ForeignKey[]>([[table, []]]);
+  let firesTriggers = false;
+  for (const parent of reached.keys()) {
+    for (const key of foreignKeys(connection, parent)) {
+      if (deleteActionOf(key) === undefined && (parent === table || !key.actsOnUpdate)) continue;
+      firesTriggers ||= hasTriggers(connection, key.child);
+      if (!isSameName(key.child, table))
+        reached.set(key.child, [...(reached.get(key.child) ?? []), key]);
+    }
+  }
+  for (const [name] of firesTriggers ? runOwn(connection, ordinaryTables) : [])
+    if (!reached.has(String(name)) && !isSameName(String(name), table))
+      reached.set(String(name), []);
+  reached.delete(table);
+  return reached;
+}
+
+/** Counts a table's rows, and then those whose reference each key's actions could clear. */
 function countRows(connection: CoreConnection, table: string, keys: ForeignKey[]): number[] {
   const changeable = keys
-    .filter(({ onDelete }) => onDelete !== 'CASCADE')
+    .filter(({ actsOnUpdate, onDelete }) => actsOnUpdate || onDelete !== 'CASCADE')
     .map((key) => {
       const columns = key.from.map(quotedName).join();
       return `${childRows(key, 'all')} AND (${columns}) IS NOT (${key.replacements.join()})`;

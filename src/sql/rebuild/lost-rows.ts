@@ -1,5 +1,5 @@
 import { DqliteError } from '../../base/errors.ts';
-import { isSameName } from '../../base/sql-kinds.ts';
+import { isSameName, pragmaOf } from '../../base/sql-kinds.ts';
 import { quotedName } from '../../base/sql-names.ts';
 import type { CoreConnection } from '../engines/core.ts';
 import { type ForeignKey, foreignKeys } from '../foreign-keys.ts';
@@ -16,7 +16,9 @@ import type { AffectedTable } from './schema-log.ts';
 export function confirmsDrop(connection: CoreConnection): boolean {
   const { autocommit, foreignKeyMode, schemaLog, session, uses } = connection;
   if (foreignKeyMode !== 'auto') return true;
-  const hasTurnedKeysOn = uses.settings.get('foreign_keys') !== undefined;
+  // Under its other name, the pragma confirms nothing.
+  const hasTurnedKeysOn =
+    pragmaOf(uses.settings.get('foreign_keys') ?? '')?.name === 'foreign_keys';
   if (autocommit) return hasTurnedKeysOn;
   return session.isDqliteDriver || (schemaLog.history.wantsKeys ?? hasTurnedKeysOn);
 }
@@ -45,12 +47,13 @@ export function refuseLostRows(
 function hasLostRows(
   connection: CoreConnection,
   table: string,
-  { keys, mayBeRestored, minRows }: AffectedTable,
+  { keys, mayBeRestored, minRows, wasCopied }: AffectedTable,
 ): boolean {
   const isOldKey = ({ child, from, parent }: ForeignKey): boolean =>
     child === table &&
     keys.some((key) => isSameName(key.parent, parent) || isSameName(key.from.join(), from.join()));
-  if (!mayBeRestored && foreignKeys(connection).some(isOldKey)) return true;
+  const hasNoCopy = minRows > 0 && !wasCopied;
+  if (!mayBeRestored && (hasNoCopy || foreignKeys(connection).some(isOldKey))) return true;
   const count = runOwn(connection, `SELECT count(*) FROM main.${quotedName(table)}`)[0]?.[0];
   return Number(count) < minRows;
 }

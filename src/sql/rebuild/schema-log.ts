@@ -45,7 +45,7 @@ export interface PostponedActions {
 /** A table whose rows the drop of `parent` has deleted or changed. */
 export interface AffectedTable {
   readonly parent: string;
-  /** All names that the table has had since, because a copy may take any of them. */
+  /** The names that the table has had since, which a copy may take, and those of its later copies. */
   readonly names: readonly string[];
   /** The table's foreign keys through which the drop has reached it. */
   readonly keys: readonly { readonly parent: string; readonly from: readonly string[] }[];
@@ -53,6 +53,8 @@ export interface AffectedTable {
   readonly minRows: number;
   /** Whether the transaction has saved the deleted rows, and is inserting rows again. */
   readonly mayBeRestored: boolean;
+  /** Whether the transaction had copied the table before, so that the copy may replace it. */
+  readonly wasCopied: boolean;
 }
 
 /** What ON DELETE actions have done, for the log and for the end of the transaction. */

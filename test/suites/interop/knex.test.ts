@@ -71,6 +71,16 @@ t.test('Knex works on the client', { skip: packages.missing ?? false }, async (t
   await db.migrate.latest({ migrationSource });
   t.strictSame(await db('tags').pluck('note'), [1, 2], 'a migration keeps the child rows');
 
+  await db.raw('CREATE TABLE likes (note REFERENCES notes ON DELETE CASCADE, spare)');
+  await db('tags').delete();
+  await db('likes').insert({ note: 1 });
+  await t.rejects(
+    db.schema.alterTable('likes', (table) => table.dropColumn('spare')).dropTable('notes'),
+    /rows of likes depend on notes/,
+    'turning foreign keys on again after a rebuild confirms no drop',
+  );
+  await t.rejects(db('likes').insert({ note: 9 }), /FOREIGN KEY/);
+
   await db.raw('PRAGMA foreign_keys = OFF');
   await t.rejects(db.raw('SELECT ?', [{}]));
   t.same(await db.raw('PRAGMA foreign_keys'), [{ foreign_keys: 0 }], 'the session survives');

@@ -182,6 +182,14 @@ const drops: Record<string, [sql: string, left: number | 'refused', action?: str
   'references are cleared': [reload, 'refused', 'ON DELETE SET NULL'],
   'cleared references lose their key': [`DROP TABLE users; ${withoutKey}`, 0, 'ON DELETE SET NULL'],
   'a child that has lost rows loses its key': [`DROP TABLE users; ${withoutKey}`, 'refused'],
+  'a child that has lost rows loses its key, and gets other rows': [
+    'DROP TABLE users; ALTER TABLE posts DROP COLUMN user; INSERT INTO posts VALUES (8), (9)',
+    'refused',
+  ],
+  'the child is replaced with an earlier copy that has no key': [
+    withoutKey.replace('DROP', 'DROP TABLE users; DROP'),
+    2,
+  ],
   'a rebuild leaves out a parent': [`${partly}; ${on}`, 'refused'],
   'a confirmed rebuild leaves out a parent': [
     `${on}; ${partly}; SAVEPOINT s; ${off}; RELEASE s`,
@@ -222,6 +230,41 @@ for (const [way, [how, run]] of Object.entries(transactions).entries()) {
   });
 }
 
+t.test('a dropped child does not hide what the drop has done to other tables', async (t) => {
+  const ledger = 'CREATE TABLE ledger (user); INSERT INTO ledger VALUES (1), (2)';
+  const onDelete = (table: string) =>
+    `CREATE TRIGGER gone AFTER DELETE ON ${table} BEGIN DELETE FROM ledger WHERE user = old.id; END`;
+  const both = 'DROP TABLE users; DROP TABLE posts';
+  const scripts = [
+    [`${ledger}; ${onDelete('posts')}`, both],
+    [
+      `DELETE FROM posts; ALTER TABLE users ADD boss REFERENCES users ON DELETE CASCADE;
+      UPDATE users SET boss = 1; ${ledger}; ${onDelete('users')}`,
+      'DROP TABLE users',
+    ],
+    [
+      `DROP TABLE posts; CREATE TABLE posts (user UNIQUE REFERENCES users ON DELETE SET NULL); INSERT INTO posts VALUES (1), (2);
+      ${ledger.replace('user', 'user REFERENCES posts (user) ON UPDATE CASCADE')}`,
+      both,
+    ],
+    [
+      ledger,
+      'DROP TABLE users; DELETE FROM ledger; INSERT INTO ledger SELECT user FROM posts; DROP TABLE posts',
+    ],
+  ];
+  for (const [at, [setup, sql]] of scripts.entries()) {
+    await plain(`hidden${at}`, `${blog()}; ${setup}`);
+    t.match(await plain(`hidden${at}`, sql), { message: /ledger depend on users/ }, sql);
+    t.equal(await count(`hidden${at}`, 'ledger WHERE user NOT NULL'), 2, sql);
+  }
+  const onInsert =
+    'CREATE TRIGGER new AFTER INSERT ON posts BEGIN INSERT INTO ledger VALUES (new.id); END';
+  const restoring = `CREATE TABLE saved AS SELECT * FROM posts; ${rebuild()}; INSERT INTO posts SELECT * FROM saved`;
+  t.match(await plain('hidden0', restoring), { message: /rows of ledger depend on users/ });
+  t.notMatch(await plain('hidden0', `${onInsert}; ${restoring}`), { code: String });
+  t.notMatch(await plain('hidden0', `${both}; DROP TABLE ledger`), { code: String });
+});
+
 t.test('a confirmation lasts for its transaction, or for its HTTP script', async (t) => {
   await plain('lasting', blog());
   const later = `BEGIN; ${on}; COMMIT; BEGIN; ${reload}; COMMIT`;
@@ -236,6 +279,7 @@ t.test('exactlyOnce does not confirm a drop', async (t) => {
   t.teardown(() => database.close());
   await t.rejects(database.exec('DROP TABLE users'), { message: /rows of posts depend on users/ });
   t.equal(await count('once', 'posts'), 2);
+  await database.exec(`BEGIN; ${on}; ${reload}; ROLLBACK`);
   await database.transaction((tx) => tx.exec(`${on}; DROP TABLE users`));
   t.equal(await count('once', 'posts'), 0);
 });

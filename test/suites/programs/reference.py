@@ -3,7 +3,6 @@
 import collections
 import contextlib
 import json
-import math
 import re
 import sqlite3
 import sys
@@ -12,6 +11,7 @@ TABLES = "SELECT name, sql FROM main.sqlite_schema WHERE type = 'table'"
 KEY = re.compile(r'REFERENCES "?(\w+)"?([^,]*?)(?=,|\)$)')
 # The attributes of the model that ROLLBACK TO restores.
 HISTORY = ("created", "read", "saved", "copied", "fills", "dropped", "refusal", "owed", "violations", "losses")
+Loss = collections.namedtuple("Loss", "names count is_restored was_copied")
 LOST_ROWS = "DROP TABLE would delete or change rows of other tables"
 
 # Older releases ignore a count of violations that has fallen below zero, unlike the server's SQLite.
@@ -164,17 +164,23 @@ class Model(Native):
 
     @contextlib.contextmanager
     def noting_losses(self, parent, is_confirmed, restorers=()):
-        """Records the other tables whose rows change meanwhile, each with the number of rows that would make up for that."""
+        """Records the other tables whose rows change meanwhile, each with its number of rows if it has lost some."""
         before = self.keyed_rows()
         yield
         for name, rows in self.keyed_rows().items():
             if not is_confirmed and name != parent and rows != before[name]:
-                is_restored = name in restorers and len(rows) < len(before[name]) and self.has("refills")
-                self.losses = [*self.losses, ((name,), len(before[name]) if is_restored else math.inf)]
+                count = len(before[name]) if len(rows) < len(before[name]) else 0
+                is_restored = count and name in restorers and self.has("refills")
+                self.losses = [*self.losses, Loss({name}, count, is_restored, name in self.copied)]
 
     def has_lost_rows(self):
-        tables = self.keyed_rows()
-        return any(name in tables and len(tables[name]) < enough for names, enough in self.losses for name in names)
+        return any(
+            len(self.rows(f"SELECT * FROM main.{name}")) < loss.count
+            or (not loss.is_restored and (KEY.search(sql) or (loss.count and not loss.was_copied)))
+            for loss in self.losses
+            for name, sql in self.rows(TABLES)
+            if name in loss.names
+        )
 
     def write(self, sql):
         if self.owed and sql.startswith("DROP TABLE"):
@@ -214,6 +220,8 @@ class Model(Native):
         created = re.match(r"CREATE (?:TEMP )?TABLE (\w+)( AS)?", sql)
         inserted = re.match(r"INSERT .*?INTO (\w+)", sql)
         self.saved = self.saved | (read - {inserted[1]} if inserted and self.has("saves") else read)
+        if copy := inserted or (created and created[2] and created):
+            self.losses = [one._replace(names=one.names | {copy[1]}) if one.names & read and not one.is_restored else one for one in self.losses]
         if inserted and self.has("renames"):
             self.fills = self.fills | {(inserted[1], source, source in read) for source in self.read - {inserted[1]}}
         if created:
@@ -228,7 +236,10 @@ class Model(Native):
             return {new if table == old else table for table in tables} - {None}
 
         is_gone = not new and old not in self.copied and not any(one[1] == old for one in self.fills)
-        self.losses = [(names + (new,) if new and old in names else names, enough) for names, enough in self.losses if not (is_gone and names[-1] == old)]
+        if new:
+            self.losses = [one._replace(names=one.names | {new}) if old in one.names else one for one in self.losses]
+        elif is_gone:
+            self.losses = [one._replace(names=one.names - {old}) for one in self.losses]
         is_copy = old in self.created or any(one[:2] == (old, new) for one in self.fills)
         self.saved = follow(self.saved - {old} if is_copy else self.saved) | (self.saved if self.without == "rebuilt child" else set())
         self.read = follow(self.read - (self.created & {old}))
