@@ -6,6 +6,10 @@ import { atomically, runOwn, type SqlValue } from './own-sql.ts';
 import { isCorruption } from './sqlite-failures.ts';
 
 const entriesSql = 'SELECT type, name, tbl_name, quote(rootpage), sql FROM main.sqlite_master';
+/** Lists the keys that have no entry. In a sound schema, those are the primary keys of WITHOUT ROWID tables. */
+const unlistedKeysSql = `SELECT one.name, list.name FROM main.sqlite_master AS one
+  LEFT JOIN pragma_index_list(one.name, 'main') AS list ON list.name NOT IN (SELECT name FROM main.sqlite_master)
+  WHERE one.type = 'table' AND one.rootpage > 0`;
 const versionSql = 'PRAGMA main.schema_version';
 
 /**
@@ -16,6 +20,7 @@ const versionSql = 'PRAGMA main.schema_version';
 export function editSchema(connection: CoreConnection, edit: Statement, step: () => boolean): void {
   atomically(connection, () => {
     const before = runOwn(connection, entriesSql);
+    const keys = new Set(runOwn(connection, unlistedKeysSql).map(String));
     const version = Number(runOwn(connection, versionSql));
     const hasRows = step();
     edit.reset();
@@ -31,7 +36,9 @@ export function editSchema(connection: CoreConnection, edit: Statement, step: ()
     try {
       // This also turns `writable_schema` off, so that SQLite checks each entry as it loads them.
       connection.forServer(() => connection.core.forgetSchema(connection));
-      runOwn(connection, `${entriesSql} WHERE 0`);
+      const [table] =
+        runOwn(connection, unlistedKeysSql).find((key) => !keys.has(String(key))) ?? [];
+      if (table !== undefined) throw refusal(`the keys of "${table}" would not match its pages`);
     } catch (error) {
       throw isCorruption(error) ? refusal('the schema would be malformed') : error;
     } finally {

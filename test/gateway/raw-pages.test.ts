@@ -38,6 +38,10 @@ const edits = [
   "UPDATE sqlite_schema SET sql = 'CREATE INDEX i ON cards (n)' WHERE name = 'i'",
   "UPDATE sqlite_schema SET sql = NULL WHERE name = 'cards'",
   "DELETE FROM sqlite_schema WHERE name = 't'",
+  // These would read a table's pages as another kind of tree, or a key's index from no page at all.
+  "UPDATE sqlite_schema SET sql = 'CREATE TABLE cards (n PRIMARY KEY) WITHOUT ROWID' WHERE name = 'cards'",
+  "UPDATE sqlite_schema SET sql = 'CREATE TABLE cards (n UNIQUE)' WHERE name = 'cards'",
+  "DELETE FROM sqlite_schema WHERE name = 'sqlite_autoindex_t_1'",
   'PRAGMA schema_version = 1',
   'PRAGMA main.schema_version = 2147483647',
 ];
