@@ -11,11 +11,11 @@ import {
   linkedWith,
   type State,
 } from '../archive/erasure/archived-databases.ts';
-import { untilCaughtUp } from '../archive/erasure/catch-up.ts';
+import { endTimeline, untilCaughtUp } from '../archive/erasure/catch-up.ts';
 import { finishErasures, pendingErasures } from '../archive/erasure/erasure-pass.ts';
 import type { Archive } from '../archive/format/archive.ts';
 import type { StoredErasure } from '../archive/format/erasure.ts';
-import { findArchive } from '../archive/format/find-archive.ts';
+import { findArchive, findArchives } from '../archive/format/find-archive.ts';
 import { type Holder, holderOf } from '../archive/format/holder.ts';
 import { isPending, numberOf, textOf } from '../archive/format/names.ts';
 import { unlessInaccessible } from '../archive/format/packing.ts';
@@ -23,6 +23,7 @@ import { restorableRanges } from '../archive/restore/periods.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import { shellWord } from '../base/shell-word.ts';
 import { escaped } from '../base/terminal-text.ts';
+import { mayBeRelatives } from '../protocol/cluster-lineage.ts';
 import { nameOfText, textOfName } from '../protocol/kinds.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { textOfId } from '../undo/commit-id.ts';
@@ -53,7 +54,7 @@ const remains = [
 interface Listed extends ArchivedDatabase {
   readonly state: State;
   readonly newName: string;
-  /** The commit that dropped it, or else the first that the archive shows without it. */
+  /** The commit that ended it, or else the first that shows it. Empty if it cannot be erased. */
   readonly id: string;
 }
 
@@ -63,7 +64,8 @@ export async function eraseDatabases(
   given: readonly string[],
   options: EraseOptions,
 ): Promise<void> {
-  const archive = await findArchive(archiveLocationOf(options, terminal), options.cluster);
+  const location = archiveLocationOf(options, terminal);
+  const archive = await findArchive(location, options.cluster);
   const names = [...new Set(given.map(nameOfText))];
   const progress = new StepProgress(terminal);
   try {
@@ -86,19 +88,12 @@ export async function eraseDatabases(
     for (const one of await archive.unpublishedTimelines())
       await one.repairStart(Date.now()).catch(unlessInaccessible);
     const timelines = await archive.timelines();
-    const listed = (await findDatabases(timelines, names, nodeClock)).map(listedOf);
+    const listed = listOf(await findDatabases(timelines, names, nodeClock), options.clusterGone);
     progress.end();
     if (listed.length > 0) await print(terminal, tableOf(listed, await pendingErasures(archive)));
     refuseUnlessDropped(names, listed, isCurrent, archive);
     const chosen = choose(names, listed, options);
-    const spared = (end: 'from' | 'to'): Listed[] =>
-      linkedWith(chosen, listed, [end]).filter((one) => survives(one, chosen));
-    const [former, later] = [spared('from'), spared('to')];
-    if (former.length > 0 && !options.keepFormerNames) {
-      throw refusal(
-        `the data seems to have been renamed from ${quotedNames(former)}, and could still be restored from there: add each former name to the command, or pass --keep-former-names`,
-      );
-    }
+    const [former, later] = [spared(chosen, listed, 'from'), spared(chosen, listed, 'to')];
     const leftovers = [
       ...former.map((one) => `the data under its former name ${quotedNames([one])}`),
       ...later.map((one) => `the data under its new name ${quotedNames([one])}`),
@@ -108,16 +103,15 @@ export async function eraseDatabases(
       ),
     ];
     const found = chosen.flatMap(({ scratches, tenures }) => [...tenures, ...scratches]);
-    const scratch = found.find(({ state }) => state === 'live');
-    if (scratch !== undefined) {
-      const command = `dqlited database drop ${shellWord(textOfName(scratch.tenure.name))}`;
-      throw new UsageError(
-        `nothing was erased, because an import has left a copy: run \`${command}\``,
-      );
+    const live = found.find(({ state }) => state === 'live');
+    if (live !== undefined && !options.clusterGone) {
+      const command = `dqlited database drop ${shellWord(textOfName(live.tenure.name))}`;
+      throw refusal(`an import has left a copy: run \`${command}\``);
     }
     if (found.some(({ state }) => state !== 'erased')) {
       await confirmErasing(terminal, options, chosen, later);
       if (isCurrent && !options.clusterGone) await refuseIfStarting(archive);
+      if (live !== undefined) await endTimeline(archive, holder, nodeClock, hurry);
       await refuseIfRepeated(await archive.timelines(), timelines, found);
       await acceptErasure(archive, timelines, found);
       progress.end();
@@ -135,8 +129,13 @@ export async function eraseDatabases(
     await refuseIfRepeated(await archive.allTimelines(), timelines, found);
     await confirmErasure(archive, found, holder);
     if (archive.store.keepsVersions) leftovers.push(oldVersionsIn(archive));
+    for (const other of await findArchives(location)) {
+      if (!mayBeRelatives(other.cluster, archive.cluster)) continue;
+      const unread = `any data in the archive of cluster ${other.cluster}, which cannot be read`;
+      leftovers.push(...(await leftIn(other, names, options).catch(() => [unread])));
+    }
     say(terminal, 'what remains:');
-    for (const what of [...leftovers, ...remains]) say(terminal, `- ${what}`);
+    for (const what of new Set([...leftovers, ...remains])) say(terminal, `- ${what}`);
     if (!isCurrent) throw new Failure(`erased ${countOf(chosen)}, but ${lagAdvice}`);
     const verdict =
       leftovers.length > 0
@@ -158,21 +157,34 @@ async function withUnknownOrigin(archive: Archive, chosen: readonly Listed[]): P
   });
 }
 
+/** Describes the databases with these names in a related archive, and how to erase each. */
+async function leftIn(other: Archive, names: string[], given: EraseOptions): Promise<string[]> {
+  const listed = listOf(await findDatabases(await other.timelines(), names, nodeClock), true);
+  const left = listed.filter(({ name, state }) => names.includes(name) && state !== 'erased');
+  return left.map((one) => {
+    const chain = chainOf([one], listed, ['from', 'to']);
+    const clusterGone = chain.some(({ state }) => state === 'live');
+    const command = commandFor(chain, { ...given, cluster: other.cluster, clusterGone });
+    return `${quotedNames(chain)} in the archive of cluster ${other.cluster}, which may share this one's past: if it is the same database${clusterGone ? ' and that cluster is gone for good' : ''}, run \`${command}\``;
+  });
+}
+
 function oldVersionsIn({ cluster }: Archive): string {
   return `the data in old versions of objects, which this bucket keeps: delete the noncurrent versions in the archive's directory ${cluster}/, or let a lifecycle rule expire them`;
 }
 
-function listedOf(database: ArchivedDatabase): Listed {
-  const last = database.tenures.at(-1) as FoundTenure;
-  const { state, tenure } = database.tenures.findLast((one) => one.state !== 'erased') ?? last;
-  const newName = tenure.renames?.find(({ from }) => from === database.name)?.to ?? '';
-  const id = textOfId({ timeline: numberOf(last.timeline.name), index: last.tenure.until });
-  return {
-    ...database,
-    state,
-    newName: escaped(textOfName(newName)),
-    id: state === 'live' ? '' : id,
-  };
+/** @param isGone whether the cluster is gone, so that it cannot drop its live databases */
+function listOf(databases: readonly ArchivedDatabase[], isGone = false): Listed[] {
+  return databases.map((database) => {
+    const last = database.tenures.at(-1) as FoundTenure;
+    const { state, tenure } = database.tenures.findLast((one) => one.state !== 'erased') ?? last;
+    const to = tenure.renames?.find(({ from }) => from === database.name)?.to ?? '';
+    // All databases that outlast a timeline have the same `until`.
+    const index = last.tenure.untilMs === undefined ? last.tenure.seen : last.tenure.until;
+    const id = textOfId({ timeline: numberOf(last.timeline.name), index });
+    const newName = escaped(textOfName(to));
+    return { ...database, state, newName, id: state === 'live' && !isGone ? '' : id };
+  });
 }
 
 function tableOf(listed: readonly Listed[], pending: readonly string[]): string {
@@ -206,7 +218,7 @@ function refuseUnlessDropped(
 ): void {
   for (const name of names) {
     const [text, all] = [textOfName(name), listed.filter((one) => one.name === name)];
-    if (all.some(({ state }) => state !== 'live')) continue;
+    if (all.some(({ id }) => id !== '')) continue;
     if (!isCurrent)
       throw new Failure(
         `nothing was erased: the archive shows no drop of "${text}", and ${lagAdvice}`,
@@ -215,53 +227,76 @@ function refuseUnlessDropped(
     throw refusal(
       all.length === 0
         ? `the archive has no database "${text}": the name is wrong, or its backups have expired${versions}`
-        : `the database "${text}" is live: run \`dqlited database drop ${shellWord(text)}\` first, or \`dqlited backup snapshot\` if you already have`,
+        : `the database "${text}" is live: run \`dqlited database drop ${shellWord(text)}\` first, or \`dqlited backup snapshot\` if you already have, or pass --cluster-gone if the cluster is gone for good`,
     );
   }
 }
 
-/** @throws UsageError unless it is clear for each name which of its dropped databases are meant */
-function choose(
-  names: readonly string[],
-  listed: readonly Listed[],
-  { allDropped = false, id: ids = [] }: EraseOptions,
-): Listed[] {
-  const dropped = listed.filter(({ name, state }) => names.includes(name) && state !== 'live');
-  const stray = ids.find((id) => !dropped.some((one) => one.id === id));
+/** @throws UsageError unless it is clear for each name which of its databases are meant */
+function choose(names: readonly string[], listed: Listed[], options: EraseOptions): Listed[] {
+  const { allDropped = false, id: ids = [], keepFormerNames } = options;
+  const erasable = listed.filter(({ id, name }) => names.includes(name) && id !== '');
+  const stray = ids.find((id) => !erasable.some((one) => one.id === id));
   if (stray !== undefined) throw refusal(`none of these dropped databases has the ID "${stray}"`);
-  const countFor = (name: string): number => listed.filter((one) => one.name === name).length;
-  const meant = dropped.filter(
-    ({ id, name }) => allDropped || ids.includes(id) || countFor(name) === 1,
+  const named = (name: string): Listed[] => listed.filter((one) => one.name === name);
+  // A database that was renamed and got its name back counts once.
+  const isOnly = (one: Listed, past = linkedWith([one], listed, ['from'])): boolean =>
+    named(one.name).every((any) => any === one || (past.includes(any) && !ids.includes(any.id)));
+  const meant = erasable.filter(
+    (one) => (allDropped && one.state !== 'live') || ids.includes(one.id) || isOnly(one),
   );
   // A former name that is listed too stands for the database that was renamed.
-  const former = linkedWith(meant, listed, ['from']);
-  const chosen = dropped.filter((one) => meant.includes(one) || former.includes(one));
-  for (const one of chosen.filter(({ id }) => !ids.includes(id))) {
-    const isGone = !linkedWith([one], listed, ['to']).some((later) => survives(later, chosen));
-    const doubt = one.state === 'renamed' && isGone ? undefined : doubtAbout(one);
-    if (doubt !== undefined) throw refusal(`${doubt}, pass --id ${one.id}`);
-  }
+  const chosen = chainOf(meant, listed, ['from']).filter((one) => erasable.includes(one));
   const open = names.find((name) => !chosen.some((one) => one.name === name));
-  if (open === undefined) return chosen;
-  throw refusal(
-    `the name "${textOfName(open)}" has had ${countFor(open)} databases: choose with --id, or pass --all-dropped`,
-  );
+  if (open !== undefined)
+    throw refusal(
+      `the name "${textOfName(open)}" has had ${named(open).length} databases: choose with --id, or pass --all-dropped`,
+    );
+  const doubts = chosen.flatMap((one) => {
+    const isGone = one.state === 'renamed' && spared(chosen, listed, 'to', [one]).length === 0;
+    return isGone || ids.includes(one.id) ? [] : doubtsAbout(one);
+  });
+  const former = keepFormerNames ? '' : quotedNames(spared(chosen, listed, 'from'));
+  const origin = `the data seems to have been renamed from ${former}, and could still be restored from there, which only --keep-former-names allows`;
+  if (former !== '') doubts.push(origin);
+  if (doubts.length === 0) return chosen;
+  const all = chainOf(chosen, listed, keepFormerNames ? ['to'] : ['from', 'to']);
+  const causes = [...new Set(doubts)].join('; ');
+  throw refusal(`${causes}: to erase all of that, run \`${commandFor(all, options)}\``);
 }
 
-function survives(database: Listed, chosen: readonly Listed[]): boolean {
-  return database.state !== 'erased' && !chosen.includes(database);
+/** Returns some databases and those that renames link with them, as far as they can be erased. */
+function chainOf(start: Listed[], all: readonly Listed[], ends: ('from' | 'to')[]): Listed[] {
+  const reached = [...start, ...linkedWith(start, all, ends)];
+  return all.filter((one) => one.id !== '' && reached.includes(one));
+}
+
+/** Returns the command that erases exactly these databases. It leaves out the credentials. */
+function commandFor(databases: readonly Listed[], options: EraseOptions): string {
+  const names = new Set(databases.map(({ name }) => textOfName(name)));
+  const place = ['from', 'cluster', 'backupEndpoint', 'backupRegion', 'backupKeyFile'] as const;
+  const flags = ([...place, 'keepFormerNames', 'clusterGone', 'yes'] as const).flatMap((key) => {
+    const [flag, value] = [`--${key.replace(/[A-Z]/g, '-$&').toLowerCase()}`, options[key]];
+    return value ? [flag, ...(value === true ? [] : [value])] : [];
+  });
+  const ids = databases.flatMap(({ id }) => ['--id', id]);
+  return `dqlited backup erase ${[...names, ...ids, ...flags].map(shellWord).join(' ')}`;
+}
+
+/** Returns the databases that are not being erased, although renames link them with some that are. */
+function spared(chosen: Listed[], all: Listed[], end: 'from' | 'to', start = chosen): Listed[] {
+  const linked = linkedWith(start, all, [end]);
+  return linked.filter((one) => one.state !== 'erased' && !chosen.includes(one));
 }
 
 /** Returns why a database is erased only by its ID. A live database may lose its past with it. */
-function doubtAbout({ name, newName, state }: Listed): string | undefined {
+function doubtsAbout({ name, newName, state }: Listed): string[] {
   const text = textOfName(name);
-  if (state === 'renamed')
-    return `"${text}" was renamed to "${newName}": to erase only its restore points from before the rename`;
+  if (state === 'renamed') return [`"${text}" was renamed to "${newName}", which shares its past`];
   if (state === 'unclear')
-    return `the archive does not show whether "${text}" was dropped or renamed: to erase it in either case`;
-  if (state === 'unknown')
-    return `the archive has no database "${text}", unless it is in a damaged object: to remove all damaged objects`;
-  return undefined;
+    return [`the archive does not show whether "${text}" was dropped or renamed`];
+  if (state !== 'unknown') return [];
+  return [`the archive has no database "${text}", unless it is in a damaged object`];
 }
 
 async function confirmErasing(

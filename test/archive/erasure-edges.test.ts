@@ -7,7 +7,9 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { pendingErasures } from '../../src/archive/erasure/erasure-pass.ts';
+import { findArchives } from '../../src/archive/format/find-archive.ts';
 import { encodeHolder, holderOf } from '../../src/archive/format/holder.ts';
+import { readKeyring } from '../../src/archive/format/keyring.ts';
 import { firstTimeline, isSettled, writerName } from '../../src/archive/format/names.ts';
 import { pack, unpack } from '../../src/archive/format/packing.ts';
 import { removeExpired } from '../../src/archive/writer/expiry.ts';
@@ -15,6 +17,7 @@ import { importScratchOf } from '../../src/protocol/internal-files.ts';
 import { auditOf } from '../support/audit.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
+import { runAsPrinted } from '../support/follow-advice.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { changesToAccept, ErasureStore, filesIn } from './erasure-store.ts';
@@ -25,6 +28,13 @@ t.setTimeout(900_000);
 
 /** Kills an erasure in one timeline as soon as it has been accepted. */
 const accepts = (count: number): boolean => count < changesToAccept(1);
+
+/** Runs the one `backup erase` that an output advises, and returns all that it prints. */
+function followErasure(output: string): Promise<string> {
+  const lines = output.match(/(?<=`)dqlited backup erase [^`]*/g);
+  if (lines?.length !== 1) throw new Error(`expected one command in: ${output}`);
+  return runAsPrinted(lines[0]);
+}
 
 async function siteFor(t: Test, isBucket: boolean, ...flags: string[]) {
   const store = await ErasureStore.create(t, isBucket);
@@ -106,7 +116,7 @@ t.test('in a directory', async (t) => {
     t.match({ code, err }, { code: 2, err: /"before" was renamed to "after"/ });
     t.match(out, /leaving .* dropped .*\nbefore .* renamed to after/);
     t.equal(await restored(store, ...flags), marker);
-    t.match(await erase('before', '--id', /--id (\d+)/.exec(err)[1], '--yes'), {
+    t.match(await erase('before', '--id', /after +(\d+)/.exec(out)[1], '--yes'), {
       code: 0,
       err: /its new name "after".*but see above/s,
     });
@@ -160,6 +170,42 @@ t.test('in a directory', async (t) => {
     t.match(await eraseIn(inSteps, 'acme'), asksFor('"trial"'), 'the erasure records the renames');
     t.match(await eraseIn(inSteps, 'acme', 'trial'), isClean);
     t.strictSame(await inSteps.holdersOf(marker), []);
+  });
+
+  await t.test('one refusal gives the command that erases a whole chain of renames', async (t) => {
+    const { marker } = await create('there');
+    await must('database', 'rename', 'there', 'back');
+    await must('database', 'rename', 'back', 'there');
+    await drop('there');
+    const markers = [];
+    for (let round = 0; round < 2; round++) {
+      markers.push((await create('often')).marker);
+      await must('database', 'rename', 'often', 'moved');
+      await drop('moved');
+    }
+    const stranger = await create('moved');
+    await drop('moved');
+    await must('backup', 'snapshot');
+
+    const listsAll = await store.copy(t);
+    t.match(await listsAll.run('backup', 'erase', 'there', 'back', '--yes'), {
+      code: 0,
+      err: /erased 3 databases: .* nothing left/,
+    });
+    t.strictSame(await listsAll.holdersOf(marker), []);
+
+    for (const [args, secrets] of [
+      [['there'], [marker]],
+      [['back'], [marker]],
+      [['often', '--all-dropped'], markers],
+    ]) {
+      const copy = await store.copy(t);
+      const { code, err } = await copy.run('backup', 'erase', ...args, '--yes');
+      t.equal(code, 2);
+      t.match(await followErasure(err), /nothing left/);
+      for (const secret of secrets) t.strictSame(await copy.holdersOf(secret), []);
+      t.equal(await restored(copy, ...stranger.flags), stranger.marker);
+    }
   });
 
   await t.test('a lease that is neither released nor renewed makes it fail', async (t) => {
@@ -414,6 +460,82 @@ t.test('in a bucket', async (t) => {
     });
     t.match(await erase('expired'), { code: 2, err: advice });
     t.match(await store.run('check', 'backup'), { code: 0, out: /expiry frees nothing/ });
+  });
+});
+
+t.test('a cluster that is restored into the same location', async (t) => {
+  const { cluster, create, must, restored, store } = await siteFor(t, false);
+  const [node] = cluster.nodes;
+  const [leaving, staying] = [await create('leaving'), await create('staying')];
+  await must('backup', 'snapshot');
+  const old = ['--cluster', (await store.archive()).cluster];
+  const erase = (...args: string[]) => store.run('backup', 'erase', 'leaving', '--yes', ...args);
+  t.match(await erase('--cluster-gone'), { code: 2, err: /the cluster is running/ });
+  t.equal(await restored(store, ...leaving.flags), leaving.marker);
+  await cluster.stop();
+
+  const heir = { ...node, id: 'generated' as const, directory: await temporaryDirectory(t) };
+  t.match(await store.run('restore', '--address', node.address, heir.directory), { code: 0 });
+  await cluster.start(heir);
+  t.teardown(() => heir.process.kill());
+  await must('backup', 'snapshot');
+  await must('database', 'drop', 'leaving', '--yes');
+  await must('backup', 'snapshot');
+  await heir.process.stop();
+  const names = (await findArchives(store.location)).map((one) => one.cluster);
+  const own = ['--cluster', names.find((name) => name !== old[1])];
+
+  await t.test(
+    'names the earlier archive, and the command that erases the data there',
+    async (t) => {
+      const { code, err } = await erase(...own);
+      t.match({ code, err }, { code: 0, err: new RegExp(`cluster ${old[1]}.*but see above`, 's') });
+      t.equal(await restored(store, ...old, ...leaving.flags), leaving.marker);
+      t.match(await erase(...old), { code: 2, err: /is live: .*--cluster-gone/ });
+      t.match(await followErasure(err), /nothing left/);
+      t.strictSame(await store.holdersOf(leaving.marker), []);
+      t.match(await restored(store, ...old, '--database', 'leaving'), /has been erased/);
+      t.equal(await restored(store, ...old, '--database', 'staying'), staying.marker);
+      t.match(await store.run('backup', 'verify', '--all', ...old), { code: 0 });
+      t.match(await erase(...own), { code: 0, err: /nothing left/ });
+      const whole = ['--address', node.address, await temporaryDirectory(t)];
+      t.match(await store.run('restore', ...old, ...whole), { code: 0 });
+    },
+  );
+
+  await t.test('reads the archives that may be related, and no others', async (t) => {
+    const asCluster = (name: string) =>
+      [...store.objects()].map(([key, bytes]) => [key.replace(old[1], name), bytes] as const);
+    // The second name is that of a recovered copy, and does not record its origin.
+    for (const [name, err] of [
+      ['000000000000d060', /nothing left/],
+      ['0000000000000000', /"staying" in the archive of cluster 0{16}.*but see above/s],
+    ] as const) {
+      const copy = await store.copy(t, new Map(asCluster(name)));
+      t.match(await copy.run('backup', 'erase', 'staying', '--yes', ...own), { code: 0, err });
+    }
+  });
+
+  await t.test('an archive that cannot be read does not pass for a clean one', async (t) => {
+    const copy = await store.copy(t);
+    const sealed = await pack(
+      [Buffer.from('sealed')],
+      readKeyring((await keyFileOf(t, keyA)).path).first,
+    );
+    for (const name of copy.objects().keys()) if (name.startsWith(old[1])) copy.put(name, sealed);
+    t.match(await copy.run('backup', 'erase', 'leaving', ...own), {
+      code: 0,
+      err: /cannot be read.*but see above/s,
+    });
+  });
+
+  await t.test('if the earlier cluster returns, its backups are whole', async (t) => {
+    await cluster.start(node);
+    await must('sql', 'leaving', "INSERT INTO t VALUES ('later')");
+    await must('backup', 'snapshot');
+    t.equal(await restored(store, ...old, '--database', 'leaving'), `${leaving.marker}\nlater`);
+    t.match(await restored(store, ...old, ...leaving.flags), /has been erased/);
+    t.match(await store.run('backup', 'verify', '--all', ...old), { code: 0 });
   });
 });
 
