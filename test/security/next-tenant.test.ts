@@ -50,11 +50,13 @@ t.test('the next tenant of a name learns nothing about the former one', async (t
   const rest = `${name}/changes?after=${cursor}`;
   t.match(await next.http(rest), /^410 .*was dropped/, 'the feed is closed to a token');
   t.match(await admin.http(rest), /^200 [\s\S]*former-value/, 'but a reader may catch up');
-  // SQL over HTTP would replace the former tenant's idle session, which must stay hidden.
   t.match(await next.command('sql', name, 'CREATE TABLE next_table (x)'), /^0/);
   t.strictSame(await leaks(next), []);
   t.match(await next.http('api/statements'), /next_table/);
-  t.match(await admin.http('api/sessions'), /former-holder/, 'an administrator sees its sessions');
+  await until(
+    async () => (await admin.http('api/sessions')) === '200 []\n',
+    () => "the former tenant's sessions have ended",
+  );
   t.equal(await live.ending(), 'NOT_FOUND');
 });
 
