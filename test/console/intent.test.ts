@@ -290,7 +290,9 @@ t.test(
         const page = await open(t, 'sql/shop');
         await type(page, 'SELECT draft');
         await goTo(page, 'databases/shop/t');
-        await page.locator('main').getByRole('link', { name: 'SQL' }).click();
+        // A click would miss the link if a notice about the cluster moved it at that moment.
+        await page.locator('main').getByRole('link', { name: 'SQL' }).press('Enter');
+        await page.waitForURL(/#\/sql\/shop\/t$/);
         await page.locator('.result').waitFor();
         await type(page, 'DELETE FROM t');
         await page.reload();
