@@ -270,7 +270,11 @@ t.test('a value that differs only in case, type or sign is a later write', async
 t.test(
   'a dropped table comes back with its counter, and goes again unless it was used',
   async (t) => {
-    const id = await mistaken('dropped', shop, 'BEGIN; DROP TABLE users; COMMIT');
+    const id = await mistaken(
+      'dropped',
+      shop,
+      'PRAGMA foreign_keys = ON; BEGIN; DROP TABLE users; COMMIT',
+    );
     const period = await site.period(() => undo('dropped', id, '--yes'));
     t.equal(
       await sql('dropped', "INSERT INTO users (name) VALUES ('di')", users, posts),
