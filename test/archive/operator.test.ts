@@ -20,7 +20,6 @@ import { askControl } from '../../src/observe/control.ts';
 import { checkpointName } from '../../src/storage/directory/file-names.ts';
 import { browserProgram } from '../suites/interop/tools.ts';
 import { browserFor } from '../support/browser.ts';
-import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { followAdvice } from '../support/follow-advice.ts';
@@ -154,7 +153,7 @@ t.test('damage, an unmounted share and lost data directories', async (t) => {
   const [piece] = objects(/log\/0/);
   writeFileSync(piece, readFileSync(piece).subarray(0, -9));
   t.match(await snapshot(), { code: 0 });
-  t.match(await builtDqlited(['backup', 'verify', '--from', to]), { code: 0 });
+  t.match(await dqlited(['backup', 'verify', '--from', to]), { code: 0 });
   t.match(
     (await dqlited(['status', '--data-dir', node.directory])).out,
     /verified \S+ ago, damage last found/,
@@ -165,7 +164,7 @@ t.test('damage, an unmounted share and lost data directories', async (t) => {
   for (const name of readdirSync(`${to}-unmounted`, { recursive: true })) {
     if (/snapshots\/0/.test(name)) writeFileSync(join(`${to}-unmounted`, name), 'damaged');
   }
-  t.match(await builtDqlited(['backup', 'verify', '--from', `${to}-unmounted`]), {
+  t.match(await dqlited(['backup', 'verify', '--from', `${to}-unmounted`]), {
     code: 1,
     err: /`dqlited backup snapshot`/,
   });
@@ -241,7 +240,7 @@ t.test('an idle server replaces a local snapshot that it cannot upload', async (
     const warned = { code: 0, err: /warning: later writes, up to .* are missing.* timeline 2/ };
     t.match(await dqlited(['restore', '--from', to, '--database', 'app', `${to}.db`]), warned);
     t.equal(sqlite3(`${to}.db`, 'SELECT count(*) FROM t'), '3');
-    t.match(await builtDqlited(['backup', 'verify', '--from', to]), { ...warned, code: 1 });
+    t.match(await dqlited(['backup', 'verify', '--from', to]), { ...warned, code: 1 });
   });
 });
 

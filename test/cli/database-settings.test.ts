@@ -3,7 +3,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { builtDqlited as dqlited } from '../support/built-program.ts';
+import { dqlited } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';

@@ -8,7 +8,7 @@ import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { listDatabases } from '../../src/admin/database-list.ts';
 import { connectTo } from '../../src/runtime/native/endpoints.ts';
-import { builtDqlited as dqlited } from '../support/built-program.ts';
+import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { suspend } from '../support/suspend.ts';

@@ -7,6 +7,7 @@ import { connect } from '../../packages/client/src/index.ts';
 import { noParameters } from '../../src/protocol/parameters.ts';
 import { Connection } from '../../src/wire/connection.ts';
 import { builtDqlited } from '../support/built-program.ts';
+import { dqlited } from '../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { crashAfter, sqlite } from '../support/native-sqlite.ts';
@@ -16,8 +17,7 @@ t.setTimeout(300_000);
 
 const archive = await temporaryDirectory(t);
 const daemon = await daemonFor(t, ['--backup-to', archive]);
-const run = (args: string[], cwd?: string) =>
-  builtDqlited([...args, '-s', daemon.address], { cwd });
+const run = (args: string[]) => dqlited([...args, '-s', daemon.address]);
 await run(['sql', 'app', "CREATE TABLE t AS SELECT 'new' AS x, randomblob(300000)"]);
 
 t.test('a dump and a restore leave no log or journal of the file that they replace', async (t) => {
@@ -50,7 +50,7 @@ t.test('pages that change on their way leave the old file, with its log', async 
   crashAfter(file, "PRAGMA journal_mode=WAL; CREATE TABLE t AS SELECT 'old' AS x");
   const proxy = await FaultyProxy.before(t, [daemon.address]);
   proxy.arm({ afterBytes: 100_000, flips: true });
-  const response = await builtDqlited(['dump', 'app', file, '-s', proxy.addresses.join()]);
+  const response = await dqlited(['dump', 'app', file, '-s', proxy.addresses.join()]);
   t.match(response, { code: 1, err: /differ from those that .* sent/ });
   t.strictSame(readdirSync(directory).sort(), ['old', 'old-shm', 'old-wal']);
   t.equal(sqlite(file, 'SELECT x FROM t'), 'old\n');
@@ -91,9 +91,10 @@ t.test('every name can be dumped, and one failure does not end --all', async (t)
   t.equal(valuesIn(all), '0123456789');
 
   const single = await temporaryDirectory(t);
-  for (const name of ['a-wal', '..', 'x/y', `${long}1`])
-    t.match(await run(['dump', name], single), { code: 0 });
-  t.match(await run(['dump', 'a'], single), { code: 1, err: /a-wal is a database/ });
+  const dump = (name: string) =>
+    builtDqlited(['dump', name, '-s', daemon.address], { cwd: single });
+  for (const name of ['a-wal', '..', 'x/y', `${long}1`]) t.match(await dump(name), { code: 0 });
+  t.match(await dump('a'), { code: 1, err: /a-wal is a database/ });
   t.equal(valuesIn(single), '0236');
 });
 

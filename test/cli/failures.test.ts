@@ -189,7 +189,6 @@ async function failsWithOneLine(t: Test, args: readonly string[]): Promise<void>
 }
 
 t.test('commands fail with one line when the data directory is damaged or a file', async (t) => {
-  // This test starts more than 40 processes in sequence.
   t.setTimeout(300_000);
   const base = await temporaryDirectory(t);
   const file = join(base, 'file');
@@ -202,7 +201,9 @@ t.test('commands fail with one line when the data directory is damaged or a file
     for (const directory of [file, damaged, join(file, 'below'), '/proc/nope']) {
       // `check disk` does not read the files in the directory.
       if (name === 'check disk' && directory === damaged) continue;
-      const { code, err } = await dqlitedProcess([...name.split(' '), ...argumentsFor(directory)]);
+      // One process for each command shows that it exits. A server always needs its own.
+      const command = name === 'start' || directory === file ? dqlitedProcess : dqlited;
+      const { code, err } = await command([...name.split(' '), ...argumentsFor(directory)]);
       t.ok(code === 1 || code === 2, `${name} ${directory}: exit code ${code}`);
       t.match(err, /(^|\n)dqlited: [^\n]+\n$/, `${name} ${directory}`);
       t.notMatch(err, /\n {4}at |"stack"|bug/, `${name} ${directory}`);

@@ -8,6 +8,7 @@ import t from 'tap';
 import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { importTable } from '../../src/cli/table-import/import-table.ts';
+import { sampleRows } from '../../src/cli/table-import/table.ts';
 import { Connection } from '../../src/wire/connection.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
@@ -266,9 +267,11 @@ t.test('values of JSON arrive as they are written', async (t) => {
 });
 
 t.test('a bad row is named by its line, and nothing is loaded', async (t) => {
-  const start = `Title\n\nid,v\n0,"two\nlines"\n\n${numbered(30_000, (i) => `${i},x`)}`;
-  const end = numbered(5000, (i) => `${-i},x`);
-  const json = numbered(30_006, (i) => `{"id":${i}}`);
+  // These rows outlast the sample, and fill several batches.
+  const [count, v] = [2 * sampleRows, 'x'.repeat(150)];
+  const start = `Title\n\nid,v\n0,"two\nlines"\n\n${numbered(count, (i) => `${i},${v}`)}`;
+  const end = numbered(2000, (i) => `${-i},x`);
+  const json = numbered(count + 6, (i) => `{"id":${i},"v":"${v}"}`);
   const bad = [
     [`${start}1,2,3\n${end}`, '3 cells instead of 2'],
     [`${start}40000\n${end}`, '1 cell instead of 2'],
@@ -284,13 +287,13 @@ t.test('a bad row is named by its line, and nothing is loaded', async (t) => {
     [`${json}{"id":}\n`, 'invalid JSON'],
     [`${json}{"id":1\n`, 'an object is never closed'],
     [`${json}[1]\n`, '"[1]" where "{" must come'],
-    [`${json}{"id":5}\n`, 'UNIQUE constraint failed'],
+    [`${json}{"id":5,"v":""}\n`, 'UNIQUE constraint failed'],
   ] as const;
   const schema = `CREATE TABLE t(id INTEGER UNIQUE, v); INSERT INTO t VALUES (NULL, 'old');
     CREATE TRIGGER r BEFORE INSERT ON t WHEN new.v = 'never' BEGIN SELECT RAISE(ROLLBACK, 'not this one'); END`;
   for (const [content, cause] of bad) {
     const { code, err, rows } = await load(content, [], schema);
-    t.match(err, `line 30007: ${cause}`);
+    t.match(err, `line ${count + 7}: ${cause}`);
     t.strictSame([code, rows], [1, "'id','v'\nNULL,'old'"]);
   }
   t.match(await load(gzipSync(start).subarray(0, -20)), {

@@ -10,8 +10,8 @@ import { LeaderAccess } from '../../src/admin/leader-access.ts';
 import { loadFile } from '../../src/admin/load.ts';
 import { connectTo } from '../../src/runtime/native/endpoints.ts';
 import { findDamage } from '../../src/sqlite-file/find-damage.ts';
-import { builtDqlited as dqlited } from '../support/built-program.ts';
-import { dqlited as inThisProcess } from '../support/command-line.ts';
+import { builtDqlited } from '../support/built-program.ts';
+import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { contentOfFile, crashAfter, sqlite } from '../support/native-sqlite.ts';
@@ -62,7 +62,7 @@ const targetOf = (database: string, signal?: AbortSignal) => ({
 /** Returns the database's entire content as SQL, dumped by native SQLite. */
 async function contentOf(database: string, address = daemon.address): Promise<string> {
   const copy = file(`${database}-copy.db`);
-  const { code, err } = await inThisProcess(['dump', '--from', address, database, copy]);
+  const { code, err } = await dqlited(['dump', '--from', address, database, copy]);
   if (code !== 0) throw new Error(err);
   t.equal(sqlite(copy, 'PRAGMA integrity_check'), 'ok\n');
   return contentOfFile(copy);
@@ -233,7 +233,7 @@ t.test('clients see the old content, then the new one, and can continue', async 
   await database.exec('INSERT INTO t VALUES (1, 2)');
   t.strictSame(await database.query('SELECT * FROM t').all(), [{ id: 1, old: 2 }]);
   const path = make('new');
-  const loading = load('living', path);
+  const loading = builtDqlited(['import', '-s', daemon.address, 'living', path, '--yes']);
   let isOver = false;
   const seen = new Set<string>();
   void loading.finally(() => {

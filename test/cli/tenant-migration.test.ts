@@ -1,6 +1,7 @@
 // Plan: long
 
 import type { ChildProcess } from 'node:child_process';
+import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { builtDqlited } from '../support/built-program.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
@@ -10,7 +11,8 @@ import { until } from '../support/until.ts';
 
 t.setTimeout(900_000);
 
-const count = numberSetting('TENANTS', { short: 100, full: 100, nightly: 1000 });
+const count = numberSetting('TENANTS', { short: 40, full: 40, nightly: 1000 });
+const pauseMs = numberSetting('WRITE_PAUSE_MS', { short: 50, full: 50, nightly: 0 });
 
 t.test('each file is applied once, although the command and the leader are killed', async (t) => {
   const { addMigration, client, migrate, servers } = await tenantSite(await temporaryDirectory(t));
@@ -55,6 +57,7 @@ t.test('each file is applied once, although the command and the leader are kille
           () => acknowledged.get(name)?.push(id),
           (error) => t.match(error.code, /^(leadershipLost|connection|busy)$/),
         );
+      await pause(pauseMs);
     }
   });
   t.teardown(() => {

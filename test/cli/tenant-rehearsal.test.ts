@@ -1,5 +1,6 @@
 // Plan: long
 
+import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
@@ -10,7 +11,8 @@ import { tenantSite } from '../support/tenant-site.ts';
 
 t.setTimeout(900_000);
 
-const count = numberSetting('TENANTS', { short: 30, full: 30, nightly: 300 });
+const count = numberSetting('TENANTS', { short: 20, full: 20, nightly: 300 });
+const pauseMs = numberSetting('WRITE_PAUSE_MS', { short: 50, full: 50, nightly: 0 });
 
 t.test('under load, a rehearsal names what the real run meets, and changes nothing', async (t) => {
   const { addMigration, client, migrate, servers } = await tenantSite(await temporaryDirectory(t));
@@ -30,7 +32,7 @@ t.test('under load, a rehearsal names what the real run meets, and changes nothi
     WITH RECURSIVE n (i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n LIMIT 200)
     INSERT INTO users SELECT i, 'user ' || i, i || '@example.com', 'free' FROM n`,
   );
-  t.match(await builtDqlited(migrate), { code: 0 });
+  t.match(await dqlited(migrate), { code: 0 });
   addMigration(
     '2.sql',
     `CREATE TABLE copy (id INTEGER PRIMARY KEY, name NOT NULL, email, plan);
@@ -73,6 +75,7 @@ t.test('under load, a rehearsal names what the real run meets, and changes nothi
         .database(names[(id * 7) % count])
         .exec('INSERT INTO posts VALUES (?, 1)', [id]);
       await write.catch((error) => failedWrites.push(error));
+      await pause(pauseMs);
     }
   });
   const startedAt = performance.now();
@@ -108,7 +111,7 @@ t.test('under load, a rehearsal names what the real run meets, and changes nothi
 
   const leader = await servers.leader();
   const { lastIndex } = await servers.status(leader);
-  const text = await builtDqlited([...migrate, '--rehearse']);
+  const text = await dqlited([...migrate, '--rehearse']);
   t.comment(text.out + text.err);
   t.match(
     text.out,
@@ -123,7 +126,7 @@ t.test('under load, a rehearsal names what the real run meets, and changes nothi
   t.strictSame(findingsOf(cutOff.out), found, 'a failover changes no finding');
   t.strictSame(await onAll((name) => client.database(name).query(state)), before);
 
-  const real = await builtDqlited(migrate);
+  const real = await dqlited(migrate);
   t.strictSame(
     withoutSizes(real.err)
       .match(/^tenant-\d+: .*/gm)

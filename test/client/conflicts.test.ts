@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
-import { builtDqlited as dqlited } from '../support/built-program.ts';
+import { dqlited } from '../support/command-line.ts';
 import { daemonFor } from '../support/daemon.ts';
 import { LibsqlStream, statement } from '../support/libsql.ts';
 import { until } from '../support/until.ts';

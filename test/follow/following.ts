@@ -7,6 +7,7 @@ import { dqlited } from '../support/command-line.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { contentOfFile, sqlite } from '../support/native-sqlite.ts';
 import { launchServer, type ServerCommand } from '../support/server-process.ts';
+import { numberSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 export function followCommand(servers: readonly string[], path: string, ...more: string[]) {
@@ -70,6 +71,9 @@ export function createBank(database: Database, generation: number): Promise<unkn
   ]);
 }
 
+/** The average time between two transfers of any writers. */
+const transferIntervalMs = numberSetting('TRANSFER_MS', { short: 8, full: 8, nightly: 2 });
+
 /** Runs writers that transfer between accounts, and ignore failures. Returns a function that stops them. */
 export function startTransfers(database: Database, writers: number): () => Promise<unknown> {
   let isRunning = true;
@@ -80,7 +84,7 @@ export function startTransfers(database: Database, writers: number): () => Promi
     while (isRunning) {
       const transfer = [change(amount), change(-amount), 'UPDATE counter SET n = n + 1'];
       await database.batch(transfer).catch(() => {});
-      await sleep(2 * writers);
+      await sleep(transferIntervalMs * writers);
     }
   };
   const done = Promise.all(Array.from({ length: writers }, (_, i) => write(i + 1)));

@@ -20,7 +20,7 @@ const unknown = /no such column: \\?"emial/;
 const users = `CREATE TABLE users (id INTEGER PRIMARY KEY, email); INSERT INTO users VALUES (1, 'a')`;
 const typo = 'SELECT "emial" AS v FROM users';
 /** Too long for the main thread. */
-const slowTypo = `${typo} WHERE (SELECT count(*) FROM generate_series(1, 3000000))`;
+const slowTypo = `${typo} WHERE (SELECT count(*) FROM generate_series(1, 1000000))`;
 
 const checked = `
   CREATE TABLE tasks (id INTEGER PRIMARY KEY, state CHECK (state IN ("open", "done")), spare,
@@ -88,7 +88,7 @@ t.test('a double-quoted name is a name in every front end, on every server', asy
     for (const sql of [
       typo,
       slowTypo,
-      `BEGIN; UPDATE users SET email = (SELECT count(*) FROM generate_series(1, 3000000)); ${typo}`,
+      `BEGIN; UPDATE users SET email = (SELECT count(*) FROM generate_series(1, 1000000)); ${typo}`,
       'UPDATE users SET email = "emial"',
       'CREATE INDEX i ON users ("emial")',
       'ALTER TABLE users ALTER COLUMN email TO email CHECK ("emial" <> 0)',

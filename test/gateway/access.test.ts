@@ -47,9 +47,11 @@ t.test('each kind of request is refused to those who may not send it', async (t)
     (kind) => !Object.keys(rows).some((name) => name.split(' ')[0] === kind),
   );
   t.strictSame(missing, []);
+  let harness = await shop();
   for (const [name, row] of Object.entries(rows)) {
     for (const role of Object.keys(roles) as Role[]) {
-      const response = await responseTo(await shop(), role, row);
+      const response = await responseTo(harness, role, row);
+      if (!isRefusal(response)) harness = await shop();
       t.equal(!isRefusal(response), row.allowed.includes(role), `${role}: ${name}: ${response}`);
     }
   }

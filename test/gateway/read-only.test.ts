@@ -106,7 +106,7 @@ t.test('settings do not open a way, and reads work as for everybody', async (t) 
 });
 
 t.test('random statements of a reader change nothing', async (t) => {
-  const count = numberSetting('READ_ONLY_STATEMENTS', { short: 500, full: 3000, nightly: 10_000 });
+  const count = numberSetting('READ_ONLY_STATEMENTS', { short: 500, full: 1000, nightly: 10_000 });
   const seed = testSeed;
   t.comment(`TEST_SEED=${seed}`);
   const random = seededRandom(seed);

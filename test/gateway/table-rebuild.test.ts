@@ -2,6 +2,7 @@
 
 import t from 'tap';
 import { keepChildRowsHint } from '../../src/base/sql-hints.ts';
+import { isNightly } from '../support/settings.ts';
 import { request } from '../support/wire.ts';
 import { Harness } from './harness.ts';
 
@@ -21,6 +22,8 @@ for (const [moving, otherEngine] of [['none'], ['all'], ['all', true]]) {
   t.test(
     `DROP TABLE spares the children of a table that is being rebuilt: ${moving} ${otherEngine ?? ''}`,
     async (t) => {
+      const harness = new Harness({ moving, otherEngine });
+      let databases = 0;
       for (const prefix of ['__new_', 'unusual']) {
         const steps = rebuild(`${prefix}Parent's`);
         for (const texts of [
@@ -28,7 +31,7 @@ for (const [moving, otherEngine] of [['none'], ['all'], ['all', true]]) {
           ['BEGIN', 'PRAGMA foreign_keys=OFF', ...steps, 'COMMIT'],
           ...(prefix === '__new_' ? [steps, steps.map((sql) => `BEGIN; ${sql}; COMMIT`)] : []),
         ]) {
-          const client = await new Harness({ moving, otherEngine }).open();
+          const client = await harness.open(`db${databases++}`);
           await client.exec(
             `${schema}; CREATE TABLE plain (p REFERENCES "Parent's"); INSERT INTO plain VALUES (1)`,
           );
@@ -274,16 +277,16 @@ const migrations = {
 };
 
 for (const [moving, otherEngine] of [['none'], ['some'], ['all'], ['all', true]]) {
+  // Both ways to begin a transaction run on the main thread, and with moves.
+  const ways = isNightly || moving === 'none' ? [0, 1] : [moving === 'all' && !otherEngine ? 1 : 0];
   t.test(
     `a rebuild keeps the child rows, and other drops cascade: ${moving} ${otherEngine ?? ''}`,
     async (t) => {
       const harness = new Harness({ moving, otherEngine, machineLimits: { maxDatabases: 200 } });
       for (const [name, [sql, outcome, before = '']] of Object.entries(migrations)) {
         const fails = outcome instanceof RegExp;
-        for (const [i, script] of [
-          `BEGIN; ${sql}; COMMIT`,
-          `SAVEPOINT m; ${sql}; RELEASE m`,
-        ].entries()) {
+        for (const i of ways) {
+          const script = [`BEGIN; ${sql}; COMMIT`, `SAVEPOINT m; ${sql}; RELEASE m`][i];
           const client = await harness.open(`${name} ${i}`);
           t.match(await client.exec(`${blog}; ${before}`), /^result/);
           t.match(await client.exec(script), fails ? outcome : /^result/, `${name} ${i}`);

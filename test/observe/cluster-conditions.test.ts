@@ -1,9 +1,7 @@
 // Plan: long
 
-import { execFile } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { allIsWell, clusterText } from '../../src/cli/output/cluster-text.ts';
 import { askControl } from '../../src/observe/control.ts';
@@ -14,7 +12,7 @@ import {
 } from '../../src/security/certificates/authority.ts';
 import { breakArchive } from '../archive/break-archive.ts';
 import { dqlited } from '../support/command-line.ts';
-import { program, startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { followAdvice, runAsPrinted } from '../support/follow-advice.ts';
 import { replaceFile } from '../support/replace-file.ts';
 import { fill, smallFileSystem } from '../support/small-file-system.ts';
@@ -66,6 +64,13 @@ t.test('members that differ, a lost voter, and a lost majority', async (t) => {
     () => 'all is well',
   );
   await shows(t, first, []);
+  const leader = await cluster.leader();
+  t.match(await cluster.status(leader === first ? second : first), {
+    role: 'voter',
+    state: 'follower',
+    leader: { address: leader.address },
+    servers: { length: 3 },
+  });
   await third.process.kill();
   await shows(t, first, ['no_spare_voter']);
   const flags = ['--engine', 'wa-sqlite', '--moves', 'auto'];
@@ -79,9 +84,14 @@ t.test('members that differ, a lost voter, and a lost majority', async (t) => {
   );
   await Promise.all([second.process.kill(), third.process.kill()]);
   t.match(await shows(t, first, ['no_leader']), /^next: nothing can be written: start /m);
-  const status = ['status', '--json', '--data-dir', first.directory];
-  const { stdout } = await promisify(execFile)(program, status);
-  t.match(JSON.parse(stdout).conditions, [{ name: 'no_leader', severity: 'critical' }]);
+  const cause = 'an election needs 2 of 3 voters, and this server reaches 1: start ';
+  await until(
+    async () => (await cluster.status(first)).noLeaderBecause?.includes(cause) === true,
+    () => cause,
+  );
+  const { code, out } = await dqlited(['status', '--json', '--data-dir', first.directory]);
+  t.equal(code, 0);
+  t.match(JSON.parse(out).conditions, [{ name: 'no_leader', severity: 'critical' }]);
 
   // These have begun to join, as servers do that come back before the leader is missed.
   const joining = [second, third].map(({ directory, process }) => {
@@ -116,7 +126,7 @@ t.test('old servers that come back after a recovery', async (t) => {
   const cluster = await TestCluster.of(t, 3);
   const [recovered, ...old] = cluster.nodes;
   await recovered.process.kill();
-  await promisify(execFile)(program, ['recover', recovered.directory]);
+  t.match(await dqlited(['recover', recovered.directory]), { code: 0 });
   await cluster.start(recovered);
   for (const node of old) {
     const text = await shows(t, node, ['cluster_split', 'no_spare_voter']);

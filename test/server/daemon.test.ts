@@ -6,13 +6,12 @@ import { dirname, join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
-import { askControl } from '../../src/observe/control.ts';
 import { fewPages } from '../../src/replica/freed-pages.ts';
 import { Cluster } from '../../src/wire/queries/cluster.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonCommand, daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
-import { freePort, type ServerProcess, startServer } from '../support/server-process.ts';
+import { freePort, startServer } from '../support/server-process.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
 import { until } from '../support/until.ts';
 import { handshake, request, WireConnection } from '../support/wire.ts';
@@ -233,69 +232,3 @@ t.test('when the port is in use, the error says what to do', async (t) => {
   );
   await t.rejects(startDaemon({ directory, port: daemon.port }), { message });
 });
-
-t.test('three servers form a cluster that survives the loss of its leader', async (t) => {
-  const all = await cluster(t);
-  const servers = all.map(({ address }) => address);
-  const members = new Cluster(servers);
-  while ((await members.members()).members.some(({ role }) => role !== 'voter')) {
-    await setImmediate();
-  }
-  // With these short timeouts, an election can interrupt any write.
-  const database = await connect({ servers, database: 'app', exactlyOnce: true });
-  t.teardown(() => database.close());
-  await database.exec('CREATE TABLE a (v)');
-  await database.exec('INSERT INTO a VALUES (1)');
-
-  const lost = await members.leader();
-  await all.find(({ address }) => address === lost)?.kill();
-  await database.exec('INSERT INTO a VALUES (2)');
-  t.strictSame(await database.query('SELECT v FROM a').all(), [{ v: 1 }, { v: 2 }]);
-
-  let [stopping, other] = all.filter(({ running }) => running) as [Member, Member];
-  let status = await askControl(other.directory, 'status', 5000);
-  await until(
-    async () => {
-      if ((await members.leader()) === other.address) [stopping, other] = [other, stopping];
-      status = await askControl(other.directory, 'status', 5000);
-      return status.leader?.address === stopping.address;
-    },
-    () => 'one survivor follows the other',
-  );
-  t.match(status, { role: 'voter', state: 'follower', leader: { address: stopping.address } });
-  t.equal(status.servers.length, 3);
-  await stopping.kill();
-  const alone = await untilLeaderless(other.directory);
-  t.match(
-    alone.noLeaderBecause,
-    /an election needs 2 of 3 voters, and this server reaches 1: start /,
-  );
-});
-
-type Member = ServerProcess & { readonly directory: string };
-
-/** Starts a server, and two servers that join it. */
-async function cluster(
-  t: Parameters<typeof temporaryDirectory>[0],
-): Promise<[Member, Member, Member]> {
-  const base = await temporaryDirectory(t);
-  const start = async (number: number, flags: readonly string[]): Promise<Member> => {
-    const directory = join(base, String(number));
-    const daemon = await startDaemon({ directory, id: number, flags });
-    t.teardown(() => daemon.kill());
-    return Object.assign(daemon, { directory });
-  };
-  const first = await start(1, []);
-  const join1 = ['--join', first.address];
-  return [first, await start(2, join1), await start(3, join1)];
-}
-
-async function untilLeaderless(
-  directory: string,
-): Promise<{ noLeaderBecause: string | undefined }> {
-  for (;;) {
-    const status = await askControl(directory, 'status', 5000);
-    if (status.leader === undefined && status.noLeaderBecause?.includes('start ')) return status;
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
-}

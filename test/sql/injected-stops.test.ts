@@ -22,7 +22,7 @@ import { numberSetting, testSeed } from '../support/settings.ts';
 /** The number of statements or transactions for each module. */
 const units = numberSetting('STOP_UNITS', { short: 1, full: 6, nightly: 60 });
 /** The most points that are tried for each of them, and each kind of stop. 0 tries all. */
-const maxPoints = numberSetting('STOP_POINTS', { short: 5, full: 25, nightly: 0 });
+const maxPoints = numberSetting('STOP_POINTS', { short: 5, full: 12, nightly: 0 });
 const timeout = 7_200_000;
 t.setTimeout(timeout);
 

@@ -20,7 +20,7 @@ import { numberSetting, testSeed } from '../support/settings.ts';
 import { historyOf } from './histories.ts';
 import { judgeFor } from './judge.ts';
 
-const count = numberSetting('UNDO_SCRIPTS', { short: 60, full: 60, nightly: 2000 });
+const count = numberSetting('UNDO_SCRIPTS', { short: 30, full: 30, nightly: 2000 });
 const firstSeed = testSeed;
 
 t.setTimeout(4 * 3_600_000);

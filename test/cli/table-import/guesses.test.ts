@@ -1,6 +1,7 @@
 // Plan: long, shared-servers
 
 import t from 'tap';
+import { sampleRows } from '../../../src/cli/table-import/table.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { importerFor } from './importer.ts';
 
@@ -9,6 +10,9 @@ t.setTimeout(300_000);
 const { address, exec, load, path, select } = await importerFor(t);
 const numbered = (count, line) =>
   Array.from({ length: count }, (_, i) => `${line(i + 1)}\n`).join('');
+/** The sample ends with a chunk of the file, so wide rows leave it sooner than narrow ones. */
+const [beyondSample, filler] = [2 * sampleRows, 'x'.repeat(60)];
+const twoColumns = (cells) => `v\tw\n${cells.map((cell) => `${cell}\t${filler}\n`).join('')}`;
 const rowsOf = async (...args) => {
   const { error, rows } = await load(...args);
   return error ?? rows.map((row) => row.join('|')).join(' / ');
@@ -431,11 +435,9 @@ t.test('one cell that cannot be a version makes a column numeric', async (t) => 
     ['-3', -3],
   ]) {
     for (const mark of ['.', ',']) {
-      for (const count of [1, 20_000]) {
+      for (const count of [1, beyondSample]) {
         const cells = ['0.3', ...Array(count).fill('10.10'), cell];
-        const { rows, said } = await load(
-          `v\tw\n${cells.join('\tx\n')}\tx\n`.replaceAll('.', mark),
-        );
+        const { rows, said } = await load(twoColumns(cells).replaceAll('.', mark));
         const values = [rows[0], rows[1], rows.at(-1)].map(([first]) => first);
         t.strictSame(values, [0.3, 10.1, value], `${cell} with ${mark} after ${count} rows`);
         t.match(said, 'v REAL');
@@ -446,7 +448,7 @@ t.test('one cell that cannot be a version makes a column numeric', async (t) => 
 
 t.test('a new column is TEXT if a number would change one of its values', async (t) => {
   const column = async (cells, options) => {
-    const { error, rows, said } = await load(`v\tw\n${cells.join('\tx\n')}\tx\n`, options);
+    const { error, rows, said } = await load(twoColumns(cells), options);
     return { error, values: rows?.map(([value]) => value), said };
   };
   for (const cells of [
@@ -462,7 +464,7 @@ t.test('a new column is TEXT if a number would change one of its values', async 
     const { said, values } = await column(cells);
     t.strictSame(values, cells);
     t.match(said, /v TEXT.*v is TEXT, because "/s);
-    const late = [...Array(20_000).fill(cells[0]), ...cells];
+    const late = [...Array(beyondSample).fill(cells[0]), ...cells];
     const { values: all } = await column(late);
     t.strictSame(all?.slice(-cells.length - 1), [cells[0], ...cells], 'also beyond the sample');
   }

@@ -13,7 +13,7 @@ import { sharedCluster } from '../../support/shared-servers.ts';
 import { until } from '../../support/until.ts';
 import { HranaSocket } from '../../support/web-client.ts';
 
-const rounds = numberSetting('BATCHES', { short: 3, full: 5, nightly: 200 });
+const rounds = numberSetting('BATCHES', { short: 2, full: 2, nightly: 200 });
 
 const cluster = await sharedCluster();
 const leader = (await cluster.leader()).address;

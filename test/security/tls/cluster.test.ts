@@ -19,13 +19,11 @@ const authority = await TestAuthority.create(join(directory, 'first'));
 const server = await authority.issue('server', true);
 const client = await authority.issue('shop', false);
 const dial = dialWithTls(dialWithNode, client.texts);
+/** The first test switches it to TLS. */
+const cluster = await TestCluster.of(t, 3);
 
 /** Performs a rolling restart under load with these flags. */
-async function restartAll(
-  cluster: TestCluster,
-  load: Load,
-  flags: readonly string[],
-): Promise<void> {
+async function restartAll(load: Load, flags: readonly string[]): Promise<void> {
   for (const node of cluster.nodes) {
     await load.more(20);
     await node.process.stop();
@@ -40,11 +38,26 @@ async function finish(t: Test, load: Load): Promise<void> {
   t.strictSame(await load.check(), allWell);
 }
 
+t.test('a cluster changes from plain text to TLS without a failed request', async (t) => {
+  const plain = await Load.start(cluster.addresses, 2, 'plain');
+  t.teardown(() => plain.close());
+  await restartAll(plain, [...server.flags, '--tls', 'optional']);
+  const secure = await Load.start(cluster.addresses, 2, 'secure', client.texts);
+  t.teardown(() => secure.close());
+  await finish(t, plain);
+  cluster.dial = dial;
+  await restartAll(secure, [...server.flags, '--statement-timeout', '5000', '--sql-threads', '0']);
+  await finish(t, secure);
+  const leader = await cluster.leader();
+  const { protection } = await cluster.status(leader);
+  t.equal(protection, 'TLS');
+});
+
 t.test('a busy main thread does not disturb Raft over TLS', async (t) => {
-  // Block the main thread for longer than the election timeout. With these flags, a statement
+  // Block the main thread for longer than the election timeout. Without SQL threads, a statement
   // runs on the main thread for 3 s.
-  const times = ['--statement-timeout', '5000', '--sql-threads', '0'];
-  const cluster = await TestCluster.of(t, 3, [...server.flags, ...times], dial);
+  await cluster.untilRoles({ voter: 3 });
+  await cluster.untilApplied();
   const servers = cluster.addresses;
   const database = await connect({ servers, database: 'app', tls: client.texts });
   t.teardown(() => database.close());
@@ -71,26 +84,9 @@ t.test('a busy main thread does not disturb Raft over TLS', async (t) => {
   });
 });
 
-t.test('a cluster changes from plain text to TLS without a failed request', async (t) => {
-  const cluster = await TestCluster.of(t, 3);
-  const plain = await Load.start(cluster.addresses, 2, 'plain');
-  t.teardown(() => plain.close());
-  await restartAll(cluster, plain, [...server.flags, '--tls', 'optional']);
-  const secure = await Load.start(cluster.addresses, 2, 'secure', client.texts);
-  t.teardown(() => secure.close());
-  await finish(t, plain);
-  cluster.dial = dial;
-  await restartAll(cluster, secure, server.flags);
-  await finish(t, secure);
-  const leader = await cluster.leader();
-  const { protection } = await cluster.status(leader);
-  t.equal(protection, 'TLS');
-});
-
 t.test('the CA changes under load, without a restart and without a failed request', async (t) => {
   const next = await TestAuthority.create(join(directory, 'next'));
   const both = [authority, next];
-  const cluster = await TestCluster.of(t, 3, server.flags, dial);
   const logged = async (count: number): Promise<void> => {
     const has = ({ process }: Node) =>
       process.log().split('"audit":"certificates changed"').length - 1 >= count;
