@@ -27,12 +27,6 @@ export function areRelated(archive: string, other: string): boolean {
   return lineageOf(archive) === lineageOf(other);
 }
 
-/** Returns whether two different archives are related, or have names that do not rule it out. */
-export function mayBeRelatives(archive: string, other: string): boolean {
-  const isKnown = archive.endsWith(originMark) && other.endsWith(originMark);
-  return archive !== other && (!isKnown || areRelated(archive, other));
-}
-
 /** Where a cluster's past is archived. */
 export interface Lineage {
   /** The name of the cluster's own archive. */

@@ -1,10 +1,7 @@
-import { isDeepStrictEqual } from 'node:util';
 import type { Clock } from '../../base/clock.ts';
-import { UsageError } from '../../base/errors.ts';
 import { sleep } from '../../base/sleep.ts';
 import type { Archive } from '../format/archive.ts';
-import { decodeHolder, encodeHolder, type Holder, holderOf } from '../format/holder.ts';
-import { writerName } from '../format/names.ts';
+import { type Holder, holderOf } from '../format/holder.ts';
 import { renewalMs } from '../lease/writer-lease.ts';
 
 /** By this time after a lease's last renewal, another member would have taken it. */
@@ -45,28 +42,4 @@ export async function untilCaughtUp(
     if (askedAt - startedAt > (isOld ? minWatchMs : patienceMs)) return false;
     if (holder !== undefined && Math.max(intervalMs, restMs) > minHurriedMs) await hurry(holder);
   }
-}
-
-/**
- * Prepares the erasure of a live database, whose later writes would have no base in the newest
- * timeline. The lease marks that as damaged, so a server that returns begins another from a snapshot.
- * @throws UsageError if the lease changes from `before`
- */
-export async function endTimeline(
-  archive: Archive,
-  before: Holder | undefined,
-  clock: Clock,
-  hurry: (holder: Holder) => Promise<void>,
-): Promise<void> {
-  // Even a released lease is watched, because it may be on its way to another member.
-  await Promise.all([untilCaughtUp(archive, clock, hurry), sleep(clock, minWatchMs)]);
-  const [name, { name: timeline }] = [writerName(archive.cluster), await archive.newestTimeline()];
-  const found = await archive.store.get(name);
-  const none = { server: '', address: '', completeMs: undefined, leads: false, released: true };
-  const health = { ...before?.health, damage: { timeline, what: 'a live database was erased' } };
-  // No writer uses renewal 0, so one that has only stalled sees that it has lost the lease.
-  const ended = encodeHolder({ ...none, ...before, renewal: 0, health });
-  const isSame = isDeepStrictEqual(found && decodeHolder(found.bytes), before);
-  if (!isSame || (await archive.store.replace(name, ended, found?.tag)) === undefined)
-    throw new UsageError('nothing was erased, because the cluster is running: drop the database');
 }

@@ -30,7 +30,7 @@ export function addEraseCommand(backup: Command, terminal: Terminal): void {
     .addHelpText(
       'after',
       `
-Only --cluster-gone erases a live database. All other databases keep every restore point. The command needs the archive's
+A live database is never erased, and all other databases keep every restore point. The command needs the archive's
 credentials and keys. It succeeds once it has read back its record of the erasure, unless the cluster has neither stopped
 cleanly nor confirmed that the archive has its latest writes. If it is interrupted, run it again. It asks a running
 cluster to archive those writes, and to record the erasure in its audit trail.

@@ -43,12 +43,12 @@ export function reportActions(
     // A trigger that has deleted rows for the saved ones may have a counterpart that inserts them again.
     const isRestoring = keys.length === 0 ? restoredBy.length > 0 : restoredBy.includes(name);
     return {
+      table: child,
       parent: table,
       names: [name],
       keys,
       minRows: deleted > 0 ? (before.get(child)?.[0] ?? 0) : 0,
       mayBeRestored: deleted > 0 && isRestoring,
-      wasCopied: connection.schemaLog.history.copied.includes(name) && !connection.autocommit,
     };
   });
   return { reports: children.length === 0 ? [] : [{ table, children }], affected };

@@ -28,12 +28,7 @@ export function refuseLostRows(
   connection: CoreConnection,
   affected: readonly AffectedTable[],
 ): void {
-  const losses = affected.flatMap((one) =>
-    one.names
-      .flatMap((name) => findTable(connection, name) ?? [])
-      .filter((table) => hasLostRows(connection, table, one))
-      .map((table) => ({ table, parent: one.parent })),
-  );
+  const losses = affected.filter((one) => hasLostRows(connection, one));
   const parent = losses[0]?.parent;
   if (parent === undefined) return;
   const tables = new Set(losses.filter((one) => one.parent === parent).map(({ table }) => table));
@@ -46,14 +41,15 @@ export function refuseLostRows(
 /** Removing a foreign key gives up the references that it held, but not the rows that held them. */
 function hasLostRows(
   connection: CoreConnection,
-  table: string,
-  { keys, mayBeRestored, minRows, wasCopied }: AffectedTable,
+  { keys, mayBeRestored, minRows, names }: AffectedTable,
 ): boolean {
+  if (minRows > 0 && !mayBeRestored) return true;
+  const tables = names.flatMap((name) => findTable(connection, name) ?? []);
+  const countOf = (table: string): number =>
+    Number(runOwn(connection, `SELECT count(*) FROM main.${quotedName(table)}`)[0]?.[0]);
+  if (mayBeRestored) return tables.some((table) => countOf(table) < minRows);
   const isOldKey = ({ child, from, parent }: ForeignKey): boolean =>
-    child === table &&
+    tables.includes(child) &&
     keys.some((key) => isSameName(key.parent, parent) || isSameName(key.from.join(), from.join()));
-  const hasNoCopy = minRows > 0 && !wasCopied;
-  if (!mayBeRestored && (hasNoCopy || foreignKeys(connection).some(isOldKey))) return true;
-  const count = runOwn(connection, `SELECT count(*) FROM main.${quotedName(table)}`)[0]?.[0];
-  return Number(count) < minRows;
+  return foreignKeys(connection).some(isOldKey);
 }

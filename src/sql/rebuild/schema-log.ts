@@ -44,8 +44,10 @@ export interface PostponedActions {
 
 /** A table whose rows the drop of `parent` has deleted or changed. */
 export interface AffectedTable {
+  /** The name at that time, as the schema spelled it. */
+  readonly table: string;
   readonly parent: string;
-  /** The names that the table has had since, which a copy may take, and those of its later copies. */
+  /** All names that the table has had since, with the current one last. A copy may take any. */
   readonly names: readonly string[];
   /** The table's foreign keys through which the drop has reached it. */
   readonly keys: readonly { readonly parent: string; readonly from: readonly string[] }[];
@@ -53,8 +55,8 @@ export interface AffectedTable {
   readonly minRows: number;
   /** Whether the transaction has saved the deleted rows, and is inserting rows again. */
   readonly mayBeRestored: boolean;
-  /** Whether the transaction had copied the table before, so that the copy may replace it. */
-  readonly wasCopied: boolean;
+  /** Whether it has been read since, so that what it lacks may outlive it in a copy. */
+  readonly wasRead?: true;
 }
 
 /** What ON DELETE actions have done, for the log and for the end of the transaction. */
@@ -124,7 +126,7 @@ interface History {
   exempt: readonly string[];
   checks: readonly CommitCheck[];
   reports: readonly DropReport[];
-  /** The tables that unconfirmed drops have affected, unless they have been dropped too. */
+  /** The tables that unconfirmed drops have affected, unless they have been dropped unread. */
   affected: readonly AffectedTable[];
   /** The value of the transaction's last `PRAGMA foreign_keys`, which SQLite itself ignores. */
   wantsKeys: boolean | undefined;
@@ -152,8 +154,12 @@ const emptyHistory: Readonly<History> = {
 function addReads(history: History, tables: readonly string[], written?: string): void {
   for (const table of tables) {
     if (!history.read.includes(table)) history.read = [...history.read, table];
-    if (table !== written && !history.saved.includes(table))
-      history.saved = [...history.saved, table];
+    if (table === written) continue;
+    if (!history.saved.includes(table)) history.saved = [...history.saved, table];
+    if (history.affected.length === 0) continue;
+    history.affected = history.affected.map((one) =>
+      one.names.at(-1) === table ? { ...one, wasRead: true } : one,
+    );
   }
 }
 

@@ -121,9 +121,6 @@ export function runInTransaction(
   connection.schemaLog.addReads(reads, isQuery, target && foldCase(textOfName(target)));
   if (writesMain && action === undefined && filled[0] !== undefined)
     addFill(connection.schemaLog, filled[0], reads);
-  const copy = action === 'fill' ? table : filled[0];
-  if (copy !== undefined && history.affected.length > 0)
-    followCopy(connection.schemaLog, reads, copy);
   if (isNew) {
     history.created = [...history.created, table];
     if (writesMain) renameSources(connection.schemaLog, undefined, table);
@@ -139,14 +136,6 @@ export function runInTransaction(
   if ((action === 'rename' || action === 'drop') && !findTable(connection, table))
     renameTable(connection, table, newName);
   return more;
-}
-
-/** Notes that a table which is filled from an affected one lacks the same rows. */
-function followCopy({ history }: SchemaLog, sources: readonly string[], copy: string): void {
-  history.affected = history.affected.map((one) => {
-    const isSource = !one.mayBeRestored && one.names.some((name) => sources.includes(name));
-    return isSource && !one.names.includes(copy) ? { ...one, names: [...one.names, copy] } : one;
-  });
 }
 
 function addFill({ history }: SchemaLog, table: string, reads: readonly string[]): void {
@@ -194,14 +183,10 @@ function renameTable({ schemaLog }: CoreConnection, from: string, to?: string): 
   const fill = history.fills.find(({ table }) => table === from);
   if (history.created.includes(from) || fill?.read.some((one) => one === to))
     history.saved = history.saved.filter((one) => one !== from);
-  // A table outlives its drop if it has been copied, because the copy may take its name.
-  const isGone =
-    !history.copied.includes(from) && !history.fills.some(({ read }) => read.includes(from));
   history.affected = history.affected.flatMap((one) => {
-    if (!one.names.includes(from)) return one;
+    if (one.names.at(-1) !== from) return one;
     if (to !== undefined) return { ...one, names: [...one.names, to] };
-    const names = isGone ? one.names.filter((name) => name !== from) : one.names;
-    return names.length === 0 ? [] : { ...one, names };
+    return one.wasRead ? one : [];
   });
   if (to === undefined) history.fills = history.fills.filter((one) => one !== fill);
   else renameSources(schemaLog, from, to);

@@ -251,10 +251,14 @@ t.test('a dropped child does not hide what the drop has done to other tables', a
       ledger,
       'DROP TABLE users; DELETE FROM ledger; INSERT INTO ledger SELECT user FROM posts; DROP TABLE posts',
     ],
+    [
+      `${ledger}; CREATE VIRTUAL TABLE search USING fts5(user)`,
+      'DROP TABLE users; INSERT INTO search SELECT user FROM posts; DROP TABLE posts',
+    ],
   ];
   for (const [at, [setup, sql]] of scripts.entries()) {
     await plain(`hidden${at}`, `${blog()}; ${setup}`);
-    t.match(await plain(`hidden${at}`, sql), { message: /ledger depend on users/ }, sql);
+    t.match(await plain(`hidden${at}`, sql), { message: /(ledger|posts) depend on users/ }, sql);
     t.equal(await count(`hidden${at}`, 'ledger WHERE user NOT NULL'), 2, sql);
   }
   const onInsert =

@@ -11,11 +11,15 @@ TABLES = "SELECT name, sql FROM main.sqlite_schema WHERE type = 'table'"
 KEY = re.compile(r'REFERENCES "?(\w+)"?([^,]*?)(?=,|\)$)')
 # The attributes of the model that ROLLBACK TO restores.
 HISTORY = ("created", "read", "saved", "copied", "fills", "dropped", "refusal", "owed", "violations", "losses")
-Loss = collections.namedtuple("Loss", "names count is_restored was_copied")
+Loss = collections.namedtuple("Loss", "names count is_restored was_read")
 LOST_ROWS = "DROP TABLE would delete or change rows of other tables"
 
 # Older releases ignore a count of violations that has fallen below zero, unlike the server's SQLite.
 assert sqlite3.sqlite_version_info >= (3, 51), f"Python has loaded SQLite {sqlite3.sqlite_version}"
+
+
+def after_reading(losses, tables):
+    return [one._replace(was_read=True) if one.names[-1] in tables else one for one in losses]
 
 
 class Native:
@@ -171,16 +175,15 @@ class Model(Native):
             if not is_confirmed and name != parent and rows != before[name]:
                 count = len(before[name]) if len(rows) < len(before[name]) else 0
                 is_restored = count and name in restorers and self.has("refills")
-                self.losses = [*self.losses, Loss({name}, count, is_restored, name in self.copied)]
+                self.losses = [*self.losses, Loss((name,), count, is_restored, False)]
 
     def has_lost_rows(self):
-        return any(
-            len(self.rows(f"SELECT * FROM main.{name}")) < loss.count
-            or (not loss.is_restored and (KEY.search(sql) or (loss.count and not loss.was_copied)))
-            for loss in self.losses
-            for name, sql in self.rows(TABLES)
-            if name in loss.names
-        )
+        tables = dict(self.rows(TABLES))
+
+        def remains(loss, name):
+            return len(self.rows(f"SELECT * FROM main.{name}")) < loss.count if loss.is_restored else KEY.search(tables[name])
+
+        return any((loss.count and not loss.is_restored) or any(name in tables and remains(loss, name) for name in loss.names) for loss in self.losses)
 
     def write(self, sql):
         if self.owed and sql.startswith("DROP TABLE"):
@@ -216,12 +219,11 @@ class Model(Native):
             read = {self.rows("SELECT sql FROM sqlite_schema WHERE name = 'shown'")[0][0].split()[-1].strip('"')}
         self.read = self.read | read
         for _, history in self.savepoints if sql.startswith("SELECT") else ():
-            history.update(read=history["read"] | read, saved=history["saved"] | read)
+            history.update(read=history["read"] | read, saved=history["saved"] | read, losses=after_reading(history["losses"], read))
         created = re.match(r"CREATE (?:TEMP )?TABLE (\w+)( AS)?", sql)
         inserted = re.match(r"INSERT .*?INTO (\w+)", sql)
         self.saved = self.saved | (read - {inserted[1]} if inserted and self.has("saves") else read)
-        if copy := inserted or (created and created[2] and created):
-            self.losses = [one._replace(names=one.names | {copy[1]}) if one.names & read and not one.is_restored else one for one in self.losses]
+        self.losses = after_reading(self.losses, read - {inserted[1]} if inserted else read)
         if inserted and self.has("renames"):
             self.fills = self.fills | {(inserted[1], source, source in read) for source in self.read - {inserted[1]}}
         if created:
@@ -235,11 +237,11 @@ class Model(Native):
         def follow(tables):
             return {new if table == old else table for table in tables} - {None}
 
-        is_gone = not new and old not in self.copied and not any(one[1] == old for one in self.fills)
-        if new:
-            self.losses = [one._replace(names=one.names | {new}) if old in one.names else one for one in self.losses]
-        elif is_gone:
-            self.losses = [one._replace(names=one.names - {old}) for one in self.losses]
+        self.losses = [
+            one._replace(names=(*one.names, new)) if new and one.names[-1] == old else one
+            for one in self.losses
+            if new or one.was_read or one.names[-1] != old
+        ]
         is_copy = old in self.created or any(one[:2] == (old, new) for one in self.fills)
         self.saved = follow(self.saved - {old} if is_copy else self.saved) | (self.saved if self.without == "rebuilt child" else set())
         self.read = follow(self.read - (self.created & {old}))
