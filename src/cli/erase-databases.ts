@@ -11,7 +11,7 @@ import {
   linkedWith,
   type State,
 } from '../archive/erasure/archived-databases.ts';
-import { endTimeline, untilCaughtUp } from '../archive/erasure/catch-up.ts';
+import { untilCaughtUp } from '../archive/erasure/catch-up.ts';
 import { finishErasures, pendingErasures } from '../archive/erasure/erasure-pass.ts';
 import type { Archive } from '../archive/format/archive.ts';
 import type { StoredErasure } from '../archive/format/erasure.ts';
@@ -23,7 +23,6 @@ import { restorableRanges } from '../archive/restore/periods.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import { shellWord } from '../base/shell-word.ts';
 import { escaped } from '../base/terminal-text.ts';
-import { mayBeRelatives } from '../protocol/cluster-lineage.ts';
 import { nameOfText, textOfName } from '../protocol/kinds.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { textOfId } from '../undo/commit-id.ts';
@@ -46,7 +45,7 @@ const lagAdvice =
 
 const remains = [
   'in this archive: the name, size and settings, and the time and hash of each commit',
-  'data under the name of a copy, or in another archive',
+  'data under the name of a copy, or in another location',
   "data on the servers' disks, unless `dqlited cluster compact` has run since the drop",
 ];
 
@@ -54,7 +53,7 @@ const remains = [
 interface Listed extends ArchivedDatabase {
   readonly state: State;
   readonly newName: string;
-  /** The commit that ended it, or else the first that shows it. Empty if it cannot be erased. */
+  /** The commit that ended it, or else the first that shows it. Empty if it is live. */
   readonly id: string;
 }
 
@@ -88,13 +87,19 @@ export async function eraseDatabases(
     for (const one of await archive.unpublishedTimelines())
       await one.repairStart(Date.now()).catch(unlessInaccessible);
     const timelines = await archive.timelines();
-    const listed = listOf(await findDatabases(timelines, names, nodeClock), options.clusterGone);
+    const listed = (await findDatabases(timelines, names, nodeClock)).map(listedOf);
+    const elsewhere = otherArchives(await findArchives(location), archive);
     progress.end();
     if (listed.length > 0) await print(terminal, tableOf(listed, await pendingErasures(archive)));
-    refuseUnlessDropped(names, listed, isCurrent, archive);
+    const unsearched = [
+      ...(archive.store.keepsVersions ? [oldVersionsIn(archive)] : []),
+      ...elsewhere,
+    ];
+    refuseUnlessDropped(names, listed, isCurrent, unsearched);
     const chosen = choose(names, listed, options);
     const [former, later] = [spared(chosen, listed, 'from'), spared(chosen, listed, 'to')];
     const leftovers = [
+      ...unsearched,
       ...former.map((one) => `the data under its former name ${quotedNames([one])}`),
       ...later.map((one) => `the data under its new name ${quotedNames([one])}`),
       ...(await withUnknownOrigin(archive, chosen)).map(
@@ -103,15 +108,14 @@ export async function eraseDatabases(
       ),
     ];
     const found = chosen.flatMap(({ scratches, tenures }) => [...tenures, ...scratches]);
-    const live = found.find(({ state }) => state === 'live');
-    if (live !== undefined && !options.clusterGone) {
-      const command = `dqlited database drop ${shellWord(textOfName(live.tenure.name))}`;
+    const scratch = found.find(({ state }) => state === 'live');
+    if (scratch !== undefined) {
+      const command = `dqlited database drop ${shellWord(textOfName(scratch.tenure.name))}`;
       throw refusal(`an import has left a copy: run \`${command}\``);
     }
     if (found.some(({ state }) => state !== 'erased')) {
       await confirmErasing(terminal, options, chosen, later);
       if (isCurrent && !options.clusterGone) await refuseIfStarting(archive);
-      if (live !== undefined) await endTimeline(archive, holder, nodeClock, hurry);
       await refuseIfRepeated(await archive.timelines(), timelines, found);
       await acceptErasure(archive, timelines, found);
       progress.end();
@@ -128,12 +132,6 @@ export async function eraseDatabases(
     progress.end();
     await refuseIfRepeated(await archive.allTimelines(), timelines, found);
     await confirmErasure(archive, found, holder);
-    if (archive.store.keepsVersions) leftovers.push(oldVersionsIn(archive));
-    for (const other of await findArchives(location)) {
-      if (!mayBeRelatives(other.cluster, archive.cluster)) continue;
-      const unread = `any data in the archive of cluster ${other.cluster}, which cannot be read`;
-      leftovers.push(...(await leftIn(other, names, options).catch(() => [unread])));
-    }
     say(terminal, 'what remains:');
     for (const what of new Set([...leftovers, ...remains])) say(terminal, `- ${what}`);
     if (!isCurrent) throw new Failure(`erased ${countOf(chosen)}, but ${lagAdvice}`);
@@ -157,34 +155,32 @@ async function withUnknownOrigin(archive: Archive, chosen: readonly Listed[]): P
   });
 }
 
-/** Describes the databases with these names in a related archive, and how to erase each. */
-async function leftIn(other: Archive, names: string[], given: EraseOptions): Promise<string[]> {
-  const listed = listOf(await findDatabases(await other.timelines(), names, nodeClock), true);
-  const left = listed.filter(({ name, state }) => names.includes(name) && state !== 'erased');
-  return left.map((one) => {
-    const chain = chainOf([one], listed, ['from', 'to']);
-    const clusterGone = chain.some(({ state }) => state === 'live');
-    const command = commandFor(chain, { ...given, cluster: other.cluster, clusterGone });
-    return `${quotedNames(chain)} in the archive of cluster ${other.cluster}, which may share this one's past: if it is the same database${clusterGone ? ' and that cluster is gone for good' : ''}, run \`${command}\``;
-  });
+/** No archive records all the clusters that descend from it, so any other one may have the data. */
+function otherArchives(all: readonly Archive[], { cluster: own }: Archive): string[] {
+  const others = all.map(({ cluster }) => cluster).filter((cluster) => cluster !== own);
+  if (others.length === 0) return [];
+  return [
+    `any data in the other archives in this location (${others.join(', ')}), if a cluster was restored or recovered from another: erase it there with --cluster, or delete the archive of a cluster that is gone`,
+  ];
 }
 
 function oldVersionsIn({ cluster }: Archive): string {
   return `the data in old versions of objects, which this bucket keeps: delete the noncurrent versions in the archive's directory ${cluster}/, or let a lifecycle rule expire them`;
 }
 
-/** @param isGone whether the cluster is gone, so that it cannot drop its live databases */
-function listOf(databases: readonly ArchivedDatabase[], isGone = false): Listed[] {
-  return databases.map((database) => {
-    const last = database.tenures.at(-1) as FoundTenure;
-    const { state, tenure } = database.tenures.findLast((one) => one.state !== 'erased') ?? last;
-    const to = tenure.renames?.find(({ from }) => from === database.name)?.to ?? '';
-    // All databases that outlast a timeline have the same `until`.
-    const index = last.tenure.untilMs === undefined ? last.tenure.seen : last.tenure.until;
-    const id = textOfId({ timeline: numberOf(last.timeline.name), index });
-    const newName = escaped(textOfName(to));
-    return { ...database, state, newName, id: state === 'live' && !isGone ? '' : id };
-  });
+function listedOf(database: ArchivedDatabase): Listed {
+  const last = database.tenures.at(-1) as FoundTenure;
+  const { state, tenure } = database.tenures.findLast((one) => one.state !== 'erased') ?? last;
+  const newName = tenure.renames?.find(({ from }) => from === database.name)?.to ?? '';
+  // All databases that outlast a timeline have the same `until`.
+  const index = last.tenure.untilMs === undefined ? last.tenure.seen : last.tenure.until;
+  const id = textOfId({ timeline: numberOf(last.timeline.name), index });
+  return {
+    ...database,
+    state,
+    newName: escaped(textOfName(newName)),
+    id: state === 'live' ? '' : id,
+  };
 }
 
 function tableOf(listed: readonly Listed[], pending: readonly string[]): string {
@@ -214,7 +210,7 @@ function refuseUnlessDropped(
   names: readonly string[],
   listed: readonly Listed[],
   isCurrent: boolean,
-  archive: Archive,
+  unsearched: readonly string[],
 ): void {
   for (const name of names) {
     const [text, all] = [textOfName(name), listed.filter((one) => one.name === name)];
@@ -223,11 +219,11 @@ function refuseUnlessDropped(
       throw new Failure(
         `nothing was erased: the archive shows no drop of "${text}", and ${lagAdvice}`,
       );
-    const versions = archive.store.keepsVersions ? `, which leaves ${oldVersionsIn(archive)}` : '';
+    const remark = unsearched.length > 0 ? `, which leaves ${unsearched.join('; and ')}` : '';
     throw refusal(
       all.length === 0
-        ? `the archive has no database "${text}": the name is wrong, or its backups have expired${versions}`
-        : `the database "${text}" is live: run \`dqlited database drop ${shellWord(text)}\` first, or \`dqlited backup snapshot\` if you already have, or pass --cluster-gone if the cluster is gone for good`,
+        ? `the archive has no database "${text}": the name is wrong, or its backups have expired${remark}`
+        : `the database "${text}" is live: run \`dqlited database drop ${shellWord(text)}\` first, or \`dqlited backup snapshot\` if you already have; if its cluster is gone for good, only deleting this archive removes it`,
     );
   }
 }
@@ -242,9 +238,7 @@ function choose(names: readonly string[], listed: Listed[], options: EraseOption
   // A database that was renamed and got its name back counts once.
   const isOnly = (one: Listed, past = linkedWith([one], listed, ['from'])): boolean =>
     named(one.name).every((any) => any === one || (past.includes(any) && !ids.includes(any.id)));
-  const meant = erasable.filter(
-    (one) => (allDropped && one.state !== 'live') || ids.includes(one.id) || isOnly(one),
-  );
+  const meant = erasable.filter((one) => allDropped || ids.includes(one.id) || isOnly(one));
   // A former name that is listed too stands for the database that was renamed.
   const chosen = chainOf(meant, listed, ['from']).filter((one) => erasable.includes(one));
   const open = names.find((name) => !chosen.some((one) => one.name === name));

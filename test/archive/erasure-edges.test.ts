@@ -9,7 +9,6 @@ import t, { type Test } from 'tap';
 import { pendingErasures } from '../../src/archive/erasure/erasure-pass.ts';
 import { findArchives } from '../../src/archive/format/find-archive.ts';
 import { encodeHolder, holderOf } from '../../src/archive/format/holder.ts';
-import { readKeyring } from '../../src/archive/format/keyring.ts';
 import { firstTimeline, isSettled, writerName } from '../../src/archive/format/names.ts';
 import { pack, unpack } from '../../src/archive/format/packing.ts';
 import { removeExpired } from '../../src/archive/writer/expiry.ts';
@@ -466,12 +465,12 @@ t.test('in a bucket', async (t) => {
 t.test('a cluster that is restored into the same location', async (t) => {
   const { cluster, create, must, restored, store } = await siteFor(t, false);
   const [node] = cluster.nodes;
-  const [leaving, staying] = [await create('leaving'), await create('staying')];
+  const [leaving, earlier] = [await create('leaving'), await create('earlier')];
+  await must('backup', 'snapshot');
+  await must('database', 'drop', 'earlier', '--yes');
   await must('backup', 'snapshot');
   const old = ['--cluster', (await store.archive()).cluster];
-  const erase = (...args: string[]) => store.run('backup', 'erase', 'leaving', '--yes', ...args);
-  t.match(await erase('--cluster-gone'), { code: 2, err: /the cluster is running/ });
-  t.equal(await restored(store, ...leaving.flags), leaving.marker);
+  const erase = (...args: string[]) => store.run('backup', 'erase', '--yes', ...args);
   await cluster.stop();
 
   const heir = { ...node, id: 'generated' as const, directory: await temporaryDirectory(t) };
@@ -485,58 +484,25 @@ t.test('a cluster that is restored into the same location', async (t) => {
   const names = (await findArchives(store.location)).map((one) => one.cluster);
   const own = ['--cluster', names.find((name) => name !== old[1])];
 
-  await t.test(
-    'names the earlier archive, and the command that erases the data there',
-    async (t) => {
-      const { code, err } = await erase(...own);
-      t.match({ code, err }, { code: 0, err: new RegExp(`cluster ${old[1]}.*but see above`, 's') });
-      t.equal(await restored(store, ...old, ...leaving.flags), leaving.marker);
-      t.match(await erase(...old), { code: 2, err: /is live: .*--cluster-gone/ });
-      t.match(await followErasure(err), /nothing left/);
-      t.strictSame(await store.holdersOf(leaving.marker), []);
-      t.match(await restored(store, ...old, '--database', 'leaving'), /has been erased/);
-      t.equal(await restored(store, ...old, '--database', 'staying'), staying.marker);
-      t.match(await store.run('backup', 'verify', '--all', ...old), { code: 0 });
-      t.match(await erase(...own), { code: 0, err: /nothing left/ });
-      const whole = ['--address', node.address, await temporaryDirectory(t)];
-      t.match(await store.run('restore', ...old, ...whole), { code: 0 });
-    },
+  const namesOld = new RegExp(`other archives in this location \\(${old[1]}\\)`);
+  const { code, err } = await erase('leaving', ...own);
+  t.match({ code, err }, { code: 0, err: namesOld });
+  t.match(err, /but see above/);
+  t.match(await erase('earlier', ...own), { code: 2, err: namesOld });
+  t.match(await erase('earlier', ...old), { code: 0 });
+  t.strictSame(await store.holdersOf(earlier.marker), []);
+
+  t.match(await erase('leaving', '--cluster-gone', ...old), {
+    code: 2,
+    err: /deleting this archive/,
+  });
+  t.equal(await restored(store, ...old, ...leaving.flags), leaving.marker);
+  const alone = await store.copy(
+    t,
+    new Map([...store.objects()].filter(([name]) => !name.startsWith(old[1]))),
   );
-
-  await t.test('reads the archives that may be related, and no others', async (t) => {
-    const asCluster = (name: string) =>
-      [...store.objects()].map(([key, bytes]) => [key.replace(old[1], name), bytes] as const);
-    // The second name is that of a recovered copy, and does not record its origin.
-    for (const [name, err] of [
-      ['000000000000d060', /nothing left/],
-      ['0000000000000000', /"staying" in the archive of cluster 0{16}.*but see above/s],
-    ] as const) {
-      const copy = await store.copy(t, new Map(asCluster(name)));
-      t.match(await copy.run('backup', 'erase', 'staying', '--yes', ...own), { code: 0, err });
-    }
-  });
-
-  await t.test('an archive that cannot be read does not pass for a clean one', async (t) => {
-    const copy = await store.copy(t);
-    const sealed = await pack(
-      [Buffer.from('sealed')],
-      readKeyring((await keyFileOf(t, keyA)).path).first,
-    );
-    for (const name of copy.objects().keys()) if (name.startsWith(old[1])) copy.put(name, sealed);
-    t.match(await copy.run('backup', 'erase', 'leaving', ...own), {
-      code: 0,
-      err: /cannot be read.*but see above/s,
-    });
-  });
-
-  await t.test('if the earlier cluster returns, its backups are whole', async (t) => {
-    await cluster.start(node);
-    await must('sql', 'leaving', "INSERT INTO t VALUES ('later')");
-    await must('backup', 'snapshot');
-    t.equal(await restored(store, ...old, '--database', 'leaving'), `${leaving.marker}\nlater`);
-    t.match(await restored(store, ...old, ...leaving.flags), /has been erased/);
-    t.match(await store.run('backup', 'verify', '--all', ...old), { code: 0 });
-  });
+  t.match(await alone.run('backup', 'erase', 'leaving', '--yes'), { code: 0, err: /nothing left/ });
+  t.strictSame(await alone.holdersOf(leaving.marker), []);
 });
 
 t.test("the guide's procedure does not wait for --backup-interval", async (t) => {
