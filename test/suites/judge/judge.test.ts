@@ -9,7 +9,7 @@ import { Servers } from './servers.ts';
 import { type Court, Trial } from './trial.ts';
 
 const first = testSeed;
-const seeds = numberSetting('JUDGE_SEEDS', { short: 15, full: 15, nightly: 500 });
+const seeds = numberSetting('JUDGE_SEEDS', { short: 12, full: 12, nightly: 500 });
 /** Set this to test a different build, such as an older release. */
 const program = textSetting('JUDGE_PROGRAM', ownProgram);
 /** The run stops once this many seeds have failed. */

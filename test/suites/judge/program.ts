@@ -17,6 +17,16 @@ export type FrontEndName = (typeof frontEndNames)[number];
 
 export type Fault = 'transfer' | 'kill';
 
+/**
+ * Returns the fault that a seed injects. Kills are slow, so they are rare, but an early seed has one,
+ * because a run lasts until each kind has occurred.
+ * @param transferPeriod must be odd, because a part of a run may have only the odd seeds
+ */
+export function faultOf(seed: number, transferPeriod: number): Fault | undefined {
+  if (seed % 41 === 2) return 'kill';
+  return seed % transferPeriod === 0 ? 'transfer' : undefined;
+}
+
 /** One request from one client. */
 export interface Step {
   /** An index into `Program.clients`. */
@@ -85,7 +95,7 @@ export function programOf(seed: number): Program {
     },
     content,
     hasCounters: !hasVirtualTables,
-    blocks: isCalm ? blocks : maker.disturbed(blocks),
+    blocks: isCalm ? blocks : maker.disturbed(blocks, faultOf(seed, 5)),
   };
 }
 
@@ -117,9 +127,8 @@ class BlockMaker {
   }
 
   /** Adds a fault to some programs. A fault also affects the programs that run concurrently. */
-  disturbed(blocks: readonly Block[]): readonly Block[] {
-    if (!this.#oneIn(4)) return blocks;
-    const kind: Fault = this.#oneIn(10) ? 'kill' : 'transfer';
+  disturbed(blocks: readonly Block[], kind: Fault | undefined): readonly Block[] {
+    if (kind === undefined) return blocks;
     const afterMs = this.#oneIn(3) ? 'before' : this.#random.int(0, 10);
     const steps = blocks.flat();
     const scripts = steps.filter(({ statements }) => statements.length > 2);

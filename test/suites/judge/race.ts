@@ -5,6 +5,7 @@ import { frame } from '../../support/wire.ts';
 import { valuesOf } from './front-ends/wire.ts';
 import { Judge, Mismatch, shortly } from './judge.ts';
 import type { NativeSqlite } from './native.ts';
+import { type Fault, faultOf } from './program.ts';
 import {
   raceContent,
   raceInsert,
@@ -89,6 +90,7 @@ export class Race {
   /** Whether the database is configured to treat BEGIN as BEGIN CONCURRENT. */
   readonly #converts: boolean;
   readonly #reservesIds: boolean;
+  readonly #fault: Fault | undefined;
   readonly #sessions: Session[];
   /**
    * The native SQLite reference copy of the database, to which every commit so far has been
@@ -107,6 +109,7 @@ export class Race {
     this.#database = `race${seed}`;
     this.#converts = seed % 2 === 0;
     this.#reservesIds = seed % 4 >= 2;
+    this.#fault = faultOf(seed, 7);
     this.#committed = judge;
     this.#sessions = Array.from({ length: sessions }, (_, at) => {
       return { name: 'ABC'[at] ?? '', connection: undefined, open: undefined };
@@ -124,15 +127,11 @@ export class Race {
   async run(): Promise<void> {
     try {
       await this.#createSchema();
-      const faultAt = this.#oneIn(8) ? this.#random.int(0, stepCount) : -1;
+      const faultAt = this.#random.int(0, stepCount - 1);
       let fault: Promise<void> | undefined;
       for (let step = 0; step < stepCount; step++) {
-        if (step === faultAt) {
-          fault = this.#servers.disturb(
-            this.#oneIn(5) ? 'kill' : 'transfer',
-            this.#random.int(0, 9),
-          );
-        }
+        if (step === faultAt && this.#fault !== undefined)
+          fault = this.#servers.disturb(this.#fault, this.#random.int(0, 9));
         await this.#step(pick(this.#random, this.#sessions));
       }
       await fault;
