@@ -1,6 +1,7 @@
 import { execFile } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import type { Test } from 'tap';
 import { program, temporaryDirectory } from '../../support/daemon.ts';
@@ -93,11 +94,12 @@ export class Host {
     const isPrinted = async (): Promise<boolean> => {
       try {
         output = await this.type(line);
-        return wanted.test(output);
+        if (wanted.test(output)) return true;
       } catch (error) {
         output = String(error);
-        return false;
       }
+      // Each attempt starts a program, which takes CPU time from the work that is being waited for.
+      return pause(1000, false);
     };
     await until(isPrinted, () => `${line} prints ${wanted} on ${this.ip}, not ${output}`);
   }

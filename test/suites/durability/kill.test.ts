@@ -58,33 +58,14 @@ t.test('64 connections can insert at the same time without "database is locked"'
   const { port } = await daemonFor(t);
   const setUp = await SqlConnection.open(port, 'many');
   await setUp.exec('CREATE TABLE t (writer INTEGER, n INTEGER)');
-
-  const one = await insertRate(port, 1, 400);
-  const many = await insertRate(port, 64, 40);
-
-  t.same(await setUp.query('SELECT count(*) FROM t'), [[400n + 64n * 40n]]);
-  t.comment(
-    `${Math.round(one)} rows/s on one connection, ${Math.round(many)} on 64: ${(many / one).toFixed(1)} times`,
-  );
-  setUp.close();
-});
-
-/**
- * Inserts `rows` rows on each of `connections` connections, one request at a time. Returns the
- * total rows per second.
- */
-async function insertRate(port: number, connections: number, rows: number): Promise<number> {
   const opened: SqlConnection[] = [];
-  for (let i = 0; i < connections; i++) opened.push(await SqlConnection.open(port, 'many'));
-  const begin = performance.now();
+  for (let i = 0; i < 64; i++) opened.push(await SqlConnection.open(port, 'many'));
   await Promise.all(
     opened.map(async (connection, writer) => {
-      for (let n = 0; n < rows; n++) {
+      for (let n = 0; n < 40; n++)
         await connection.exec('INSERT INTO t VALUES (?, ?)', [writer, n]);
-      }
     }),
   );
-  const seconds = (performance.now() - begin) / 1000;
-  for (const connection of opened) connection.close();
-  return (connections * rows) / seconds;
-}
+  t.same(await setUp.query('SELECT count(*) FROM t'), [[64n * 40n]]);
+  for (const connection of [setUp, ...opened]) connection.close();
+});

@@ -3,9 +3,12 @@
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { daemonFor, errorLines } from '../../support/daemon.ts';
+import { numberSetting } from '../../support/settings.ts';
 import { takePeakBytes } from './memory-limit.ts';
 
 const mib = 1024 ** 2;
+/** How many large requests store their 12 MiB. Together, they exceed the page cache. */
+const stored = numberSetting('STORED_REQUESTS', { short: 12, full: 12, nightly: 24 });
 const series = (count: number) => `generate_series(1, ${count})`;
 const times = <T>(count: number, run: (i: number) => Promise<T>) =>
   Promise.allSettled(Array.from({ length: count }, (_, i) => run(i)));
@@ -52,7 +55,7 @@ t.test(
     t.match(reasonsOf(wide), Array(4).fill(/see --memory-limit/), 'a row of 900 MB is refused');
     await check('wide rows', wide);
 
-    const sort = `SELECT count(*) FROM (SELECT DISTINCT randomblob(500) FROM ${series(60_000)})`;
+    const sort = `SELECT count(*) FROM (SELECT DISTINCT printf('%500d', value) FROM ${series(60_000)})`;
     const sorts = await times(8, () => database.query(sort).all());
     t.same(reasonsOf(sorts), [], 'temporary tables go to the disk');
     await check('temporary tables', sorts);
@@ -61,10 +64,9 @@ t.test(
     await check('large results', await times(24, long));
 
     const blob = Buffer.alloc(12 * mib, 1);
-    await check(
-      'large requests',
-      await times(24, () => database.exec('INSERT INTO t VALUES (?)', [blob])),
-    );
+    const insert = (i: number) =>
+      database.exec(`INSERT INTO t VALUES (${i < stored ? '?' : 'length(?)'})`, [blob]);
+    await check('large requests', await times(24, insert));
 
     const many = await open('app', 900);
     t.teardown(() => many.close());

@@ -10,6 +10,7 @@ import { InjectedDaemon, noStrace } from '../../support/injected-daemon.ts';
 import { lastingPort } from '../../support/server-process.ts';
 import { ciOnly } from '../../support/settings.ts';
 import { NoResponse, SqlConnection, WireFailure } from '../../support/sql-connection.ts';
+import { until } from '../../support/until.ts';
 
 t.setTimeout(240_000);
 
@@ -42,7 +43,7 @@ async function slowWrites(t: Test): Promise<string> {
 
 /**
  * Starts three voters with a table `t`, and the first as leader. `slow` is the id of the server
- * with a slow disk, or 0 for none.
+ * with a slow disk.
  */
 async function threeServers(t: Test, slow: number, flags: readonly string[]): Promise<Server[]> {
   const servers: Server[] = [];
@@ -64,10 +65,10 @@ async function threeServers(t: Test, slow: number, flags: readonly string[]): Pr
     // Create the table before the others join, because a slow leader may hand over at any time.
     if (first === undefined) await createTable(servers[0] as Server);
   }
-  await until('all three servers are voters', async () => {
-    const { servers: members } = await statusOf(servers[0] as Server);
-    return members.filter(({ role }) => role === 'voter').length === 3;
-  });
+  const members = async () => (await statusOf(servers[0] as Server)).servers;
+  const isFormed = async () =>
+    (await members()).filter(({ role }) => role === 'voter').length === 3;
+  await until(isFormed, () => 'all three servers are voters');
   return servers;
 }
 
@@ -82,14 +83,6 @@ async function leaderOf(servers: readonly Server[]): Promise<Server | undefined>
     if (state === 'leader' && ready) return server;
   }
   return undefined;
-}
-
-async function until(what: string, check: () => Promise<boolean>): Promise<void> {
-  const deadline = performance.now() + 60_000;
-  while (!(await check())) {
-    if (performance.now() > deadline) throw new Error(`waited too long until ${what}`);
-    await new Promise((resolve) => setTimeout(resolve, 20));
-  }
 }
 
 /** Counts the inserted rows. */
@@ -153,10 +146,8 @@ t.test('a leader with a slow disk hands leadership over', { skip: noStrace }, as
   const [slow] = servers as [Server];
   const rows: Rows = { acknowledged: 0, unknown: 0 };
   let moved = false;
-  const watching = until('another server leads', async () => {
-    const leader = await leaderOf(servers);
-    return leader !== undefined && leader.id !== slow.id;
-  }).finally(() => {
+  const hasMoved = async () => ((await leaderOf(servers)) ?? slow).id !== slow.id;
+  const watching = until(hasMoved, () => 'another server leads').finally(() => {
     moved = true;
   });
   await Promise.all([watching, load(servers, rows, () => !moved)]);
@@ -176,19 +167,12 @@ t.test(
   'a follower with a slow disk causes no election and no lost responses',
   { skip: noStrace || ciOnly.skip },
   async (t) => {
-    const rates: number[] = [];
-    for (const slow of [0, 3]) {
-      const servers = await threeServers(t, slow, []);
-      const [leader] = servers as [Server];
-      const rows: Rows = { acknowledged: 0, unknown: 0 };
-      rates.push(await rate(servers, rows, 3000));
-      t.match(await statusOf(leader), { state: 'leader' }, 'the leader has not changed');
-      t.equal(await countRows(servers), rows.acknowledged);
-      t.equal(rows.unknown, 0);
-    }
-    const [good = 0, withSlow = 0] = rates;
-    t.comment(
-      `${Math.round(good)} rows/s with three good disks, ${Math.round(withSlow)} with a slow follower: ${(withSlow / good).toFixed(2)} times`,
-    );
+    const servers = await threeServers(t, 3, []);
+    const [leader] = servers as [Server];
+    const rows: Rows = { acknowledged: 0, unknown: 0 };
+    t.comment(`${Math.round(await rate(servers, rows, 3000))} rows/s`);
+    t.match(await statusOf(leader), { state: 'leader' }, 'the leader has not changed');
+    t.equal(await countRows(servers), rows.acknowledged);
+    t.equal(rows.unknown, 0);
   },
 );

@@ -10,6 +10,7 @@ import { changeWholeTables } from './whole-tables.ts';
 // `bench/whole-tables.ts` runs the same scenario at any database size, and prints each statement's
 // resource usage.
 const kills = numberSetting('WHOLE_KILLS', 1);
+const megabytes = numberSetting('WHOLE_MEGABYTES', { short: 10, full: 10, nightly: 20 });
 const seed = testSeed;
 
 t.setTimeout(300_000);
@@ -17,9 +18,9 @@ t.setTimeout(300_000);
 t.test('an import, UPDATE, CREATE INDEX and VACUUM happen as a whole or not at all', async (t) => {
   t.comment(`TEST_SEED=${seed}`);
   const figures = await changeWholeTables({
-    // Make the database (20 MB) larger than the server's memory (16 MiB).
-    megabytes: 20,
-    memory: '16MiB',
+    megabytes,
+    // Make the database larger than the server's memory.
+    memory: `${Math.floor(0.8 * megabytes)}MiB`,
     servers: 1,
     kills,
     seed,

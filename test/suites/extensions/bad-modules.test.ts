@@ -18,6 +18,8 @@ async function fileWith(name: string, content: string): Promise<string> {
   return join(directory, name);
 }
 
+/** Never returns, like `for (;;);`, but takes no CPU time. */
+const hang = 'for (;;) Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20);';
 const secret = 'a user value';
 const unruly = await fileWith(
   'unruly.mjs',
@@ -27,10 +29,11 @@ const unruly = await fileWith(
   export default (sqlite) => {
     sqlite.function('one', { deterministic: true }, (x) => 1n);
     sqlite.function('spin', () => { for (;;); });
-    sqlite.collation('spinning', () => { for (;;); });
+    sqlite.function('hang', () => { ${hang} });
+    sqlite.collation('hanging', () => { ${hang} });
     sqlite.function('leave', () => process.exit(1));
     sqlite.function('throw_later', () => void setImmediate(() => { hasThrown = true; throw new Error('${secret}'); }));
-    sqlite.function('spin_later', () => void setImmediate(() => { for (;;); }));
+    sqlite.function('hang_later', () => void setImmediate(() => { ${hang} }));
     sqlite.function('has_thrown', () => BigInt(hasThrown));
   };`,
 );
@@ -45,7 +48,7 @@ for (const threads of ['2', '0']) {
     const stopped = t.rejects(a.ask('SELECT spin()'), named);
     await b.exec('INSERT INTO t VALUES (one(0))');
     await stopped;
-    await t.rejects(a.exec("INSERT INTO t VALUES ('a' < 'b' COLLATE spinning)"), named);
+    await t.rejects(a.exec("INSERT INTO t VALUES ('a' < 'b' COLLATE hanging)"), named);
     await a.exec('BEGIN; INSERT INTO t VALUES (one(0))');
     await t.rejects(a.ask('SELECT leave()'), /unruly\.mjs cannot call process\.exit/);
     await a.ask('SELECT throw_later()');
@@ -63,8 +66,8 @@ t.test('a transaction without foreign code survives a stuck call and a stuck tim
   const daemon = await daemonFor(t, flags);
   const [plain, other] = [await sessionOn(t, daemon), await sessionOn(t, daemon)];
   await plain.exec(`BEGIN; CREATE TABLE t AS ${long}`);
-  await t.rejects(other.ask('SELECT spin()'), /unruly\.mjs did not return/);
-  await plain.ask('SELECT spin_later()');
+  await t.rejects(other.ask('SELECT hang()'), /unruly\.mjs did not return/);
+  await plain.ask('SELECT hang_later()');
   t.equal(await plain.ask(long), '500000');
   // A thread may take several statements before its event loop reaches the timer.
   await until(
@@ -102,35 +105,40 @@ t.test('there may be many more open transactions than threads', async (t) => {
   t.strictSame(errorLines(daemon), []);
 });
 
-const failures = {
-  throws: ["throw new Error('no licence')", /no licence/],
-  'changes the directory': ["process.chdir('/')", /chdir\(\) is not supported in workers/],
-  exits: ['process.exit(0)', /cannot call process\.exit/],
-  waits: ['await new Promise(() => {})', /never settles/],
-  loops: ['for (;;);', /has not loaded within/],
+/** Each module's code on a later thread, the built-in function that it replaces, and the error. */
+const quickFailures = {
+  throws: ["throw new Error('no licence')", 'upper', /no licence/],
+  'changes the directory': ["process.chdir('/')", 'lower', /chdir\(\) is not supported in workers/],
+  exits: ['process.exit(0)', 'hex', /cannot call process\.exit/],
+  waits: ['await new Promise(() => {})', 'trim', /never settles/],
 } as const;
 
-for (const [name, [code, reason]] of Object.entries(failures)) {
-  t.test(`a module that ${name} on a later thread fails the statements that need it`, async (t) => {
-    const flag = join(directory, `${name}.flag`);
-    const path = await fileWith(
-      `${name}.mjs`,
-      `import { existsSync } from 'node:fs';
+// A module that loops has its own server, because it would delay each thread that the others end.
+for (const failures of [quickFailures, { loops: [hang, 'upper', /has not loaded within/] }]) {
+  const kinds = Object.keys(failures).join(', ');
+  t.test(`a module fails its statements if, on a later thread, it ${kinds}`, async (t) => {
+    const flag = join(directory, `${kinds}.flag`);
+    const flags = ['--statement-timeout', '4s'];
+    for (const [name, [code, replaced]] of Object.entries(failures)) {
+      const source = `import { existsSync } from 'node:fs';
       if (existsSync(${JSON.stringify(flag)})) ${code}
-      export default (sqlite) => sqlite.function('upper', (text) => 'replaced');`,
-    );
-    const flags = ['--extension', path, '--extension', unruly];
-    const daemon = await daemonFor(t, [...flags, '--statement-timeout', '4s']);
+      export default (sqlite) => sqlite.function('${replaced}', (text) => 'replaced');`;
+      flags.push('--extension', await fileWith(`${name}.mjs`, source));
+    }
+    const daemon = await daemonFor(t, [...flags, '--extension', unruly]);
     await writeFile(flag, '');
     const a = await sessionOn(t, daemon);
     t.equal(await a.ask(long), '500000');
     t.equal(await a.ask('SELECT one(0)'), '1');
-    const { message } = await a.ask("SELECT upper('a')").catch((error) => error);
-    t.match(message, `the extension ${name}.mjs cannot be loaded`);
-    t.match(message, reason);
-    if (name === 'loops') return;
     const start = ['start', '--data-dir', join(directory, 'unused'), '--address', '127.0.0.1:1'];
-    t.match(await builtDqlited([...start, ...flags]), { code: 2, err: reason }, 'and the start');
+    for (const [name, [, replaced, reason]] of Object.entries(failures)) {
+      const { message } = await a.ask(`SELECT ${replaced}('a')`).catch((error) => error);
+      t.match(message, `the extension ${name}.mjs cannot be loaded`);
+      t.match(message, reason);
+      if (name === 'loops') continue;
+      const alone = ['--extension', join(directory, `${name}.mjs`)];
+      t.match(await builtDqlited([...start, ...alone]), { code: 2, err: reason }, 'and the start');
+    }
   });
 }
 

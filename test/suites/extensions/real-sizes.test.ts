@@ -31,6 +31,7 @@ const random = seededRandom(testSeed);
 const pick = <Item>(items: readonly Item[]): Item => items[random.int(0, items.length - 1)];
 const textOf = (outcome): string => outcome.error ?? String(outcome.rows);
 
+type Native = ReturnType<typeof startNative>;
 type Server = { readonly address: string; readonly port: number };
 
 /**
@@ -67,60 +68,51 @@ async function throughFaults(
   }
 }
 
-t.test(
-  'vectors through @libsql/client',
-  { skip: noNative || packages.missing, timeout },
-  async (t) => {
-    const { createClient } = createRequire(join(packages.command, 'x.js'))('@libsql/client/http');
-    const [native, path] = [startNative(t), join(directory, 'vectors.db')];
-    const sizes = [384, 1536];
-    // Small whole numbers make the squared distances exact, in any order of addition.
-    const vectorOf = (size: number) =>
-      Buffer.from(new Float32Array(size).map(() => random.int(0, 99)).buffer);
-    const write = async ({ address }: Server, half: number): Promise<void> => {
-      const client = createClient({ url: `http://${address}/app/` });
-      for (const size of sizes) {
-        const create = `CREATE VIRTUAL TABLE IF NOT EXISTS e${size} USING vec0(v float[${size}])`;
-        await Promise.all([client.execute(create), native(path, create)]);
-        await native(path, 'BEGIN');
-        for (let id = (half * vectors) / 2, end = id + vectors / 2; id < end; ) {
-          const count = Math.min(pick([1, 1, 10, 200]), end - id);
-          const rows = Array.from({ length: count }, () => [BigInt(++id), vectorOf(size)] as const);
-          const insert = `INSERT INTO e${size} (rowid, v) VALUES`;
-          const statements = rows.map((args) => ({ sql: `${insert} (?, ?)`, args }));
-          await Promise.all([
-            count === 1 ? client.execute(statements[0]) : client.batch(statements, 'write'),
-            native(
-              path,
-              `${insert} ${rows.map(([key, v]) => `(${key}, x'${v.toString('hex')}')`)}`,
-            ),
-          ]);
-        }
-        await native(path, 'COMMIT');
+/** Returns a workload of embeddings, which @libsql/client writes. */
+function embeddings(native: Native, path: string) {
+  const { createClient } = createRequire(join(packages.command, 'x.js'))('@libsql/client/http');
+  const sizes = [384, 1536];
+  // Small whole numbers make the squared distances exact, in any order of addition.
+  const vectorOf = (size: number) =>
+    Buffer.from(new Float32Array(size).map(() => random.int(0, 99)).buffer);
+  const write = async ({ address }: Server, half: number): Promise<void> => {
+    const client = createClient({ url: `http://${address}/app/` });
+    for (const size of sizes) {
+      const create = `CREATE VIRTUAL TABLE IF NOT EXISTS e${size} USING vec0(v float[${size}])`;
+      await Promise.all([client.execute(create), native(path, create)]);
+      await native(path, 'BEGIN');
+      for (let id = (half * vectors) / 2, end = id + vectors / 2; id < end; ) {
+        const count = Math.min(pick([1, 1, 10, 200]), end - id);
+        const rows = Array.from({ length: count }, () => [BigInt(++id), vectorOf(size)] as const);
+        const insert = `INSERT INTO e${size} (rowid, v) VALUES`;
+        const statements = rows.map((args) => ({ sql: `${insert} (?, ?)`, args }));
+        await Promise.all([
+          count === 1 ? client.execute(statements[0]) : client.batch(statements, 'write'),
+          native(path, `${insert} ${rows.map(([key, v]) => `(${key}, x'${v.toString('hex')}')`)}`),
+        ]);
       }
-      client.close();
-    };
-    const queries = sizes.flatMap((size) => [
-      `SELECT count(*), sum(rowid * unicode(hex(substr(v, 3 + 4 * (rowid % ${size}), 1)))) FROM e${size}`,
-      ...[1, 2, 3].map(
-        () =>
-          `SELECT rowid, distance FROM e${size} WHERE v MATCH x'${vectorOf(size).toString('hex')}' AND k = 10`,
-      ),
-    ]);
-    await throughFaults(t, { engine: 'sqlite-full', native, path }, write, queries);
-    t.comment(`told: ${vectors} vectors each of ${sizes.join(' and ')} dimensions`);
-  },
-);
+      await native(path, 'COMMIT');
+    }
+    client.close();
+  };
+  const queries = sizes.flatMap((size) => [
+    `SELECT count(*), sum(rowid * unicode(hex(substr(v, 3 + 4 * (rowid % ${size}), 1)))) FROM e${size}`,
+    ...[1, 2, 3].map(
+      () =>
+        `SELECT rowid, distance FROM e${size} WHERE v MATCH x'${vectorOf(size).toString('hex')}' AND k = 10`,
+    ),
+  ]);
+  return { write, queries };
+}
 
-t.test('FTS4', { skip: noNative, timeout }, async (t) => {
-  const [native, path] = [startNative(t), join(directory, 'texts.db')];
+/** Returns a workload of natural and repetitive texts in FTS4 tables. */
+function fullText(t: Test, native: Native, path: string) {
   // As in natural text, a word's frequency is inverse to its rank.
   const word = (): string => `w${Math.floor(20_000 ** (random.int(0, 9999) / 10_000))}`;
   const contents = {
     prose: () => Array.from({ length: random.int(3, 40) }, word).join(' '),
     logs: () => 'error '.repeat(10) + pick(['disk', 'net']),
   };
-  let singles = 0;
   const write = async (leader: Server): Promise<void> => {
     const session = await sessionOn(t, leader);
     const both = (sql: string) => Promise.all([session.exec(sql), native(path, sql)]);
@@ -131,7 +123,6 @@ t.test('FTS4', { skip: noNative, timeout }, async (t) => {
         await both(
           `INSERT INTO ${table} VALUES ${Array.from({ length: count }, () => `('${content()}')`)}`,
         );
-        if (count === 1) singles++;
         left -= count;
       }
     }
@@ -146,8 +137,18 @@ t.test('FTS4', { skip: noNative, timeout }, async (t) => {
         `SELECT count(*), sum(docid), sum(length(offsets)) FROM (SELECT docid, offsets(${table}) AS offsets FROM ${table} WHERE body MATCH '${term}' LIMIT -1 OFFSET 0)`,
     ),
   );
+  return { write, queries };
+}
+
+t.test('vectors and FTS4', { skip: noNative || packages.missing, timeout }, async (t) => {
+  const [native, path] = [startNative(t), join(directory, 'full.db')];
+  const workloads = [embeddings(native, path), fullText(t, native, path)];
+  const write = async (leader: Server, half: number): Promise<void> => {
+    for (const workload of workloads) await workload.write(leader, half);
+  };
+  const queries = workloads.flatMap((workload) => workload.queries);
   await throughFaults(t, { engine: 'sqlite-full', native, path }, write, queries);
-  t.comment(`told: ${texts} rows each of natural and repetitive text, ${singles} of all singly`);
+  t.comment(`told: ${vectors} vectors of each size, and ${texts} texts of each kind`);
 });
 
 const noHeader = !existsSync('/usr/include/sqlite3ext.h') && 'no libsqlite3-dev';

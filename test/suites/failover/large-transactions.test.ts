@@ -16,14 +16,15 @@ import { until } from '../../support/until.ts';
 // LARGE_MEGABYTES=1000.
 const rounds = numberSetting('LARGE_ROUNDS', { short: 1, full: 1, nightly: 3 });
 const seed = testSeed;
-const megabytes = numberSetting('LARGE_MEGABYTES', 24);
+/** The table must exceed the 16 MiB that a leader sends a follower without an acknowledgement. */
+const megabytes = numberSetting('LARGE_MEGABYTES', { short: 18, full: 18, nightly: 24 });
 
 t.setTimeout(180_000 + rounds * (10_000 + 100 * megabytes));
 
 t.test('a transaction on a whole table happens or not when its leader is killed', async (t) => {
   const to = await temporaryDirectory(t);
   // Give the servers less memory than the transaction modifies.
-  const memory = ['--memory', '16MiB'];
+  const memory = ['--memory', '12MiB'];
   const backup = ['--backup-to', to, '--backup-interval', '200'];
   const cluster = await TestCluster.of(t, 3, [...memory, ...backup]);
   const random = seededRandom(seed);
@@ -31,9 +32,8 @@ t.test('a transaction on a whole table happens or not when its leader is killed'
   t.teardown(() => large.close());
   await large.exec('CREATE TABLE t(id INTEGER PRIMARY KEY, round INTEGER, filler)');
   const numbers = `WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT ${megabytes * 1000})`;
-  await large.exec(`${numbers} INSERT INTO t SELECT i, 0, randomblob(960) FROM n`);
   const beganAt = performance.now();
-  await large.exec('UPDATE t SET round = round + 1');
+  await large.exec(`${numbers} INSERT INTO t SELECT i, 1, randomblob(960) FROM n`);
   const usualMs = performance.now() - beganAt;
   const load = await Load.start(cluster.addresses, 2);
   t.teardown(() => load.close());

@@ -11,7 +11,7 @@ import { stillServes } from './conversation.ts';
 import { databaseNames, FrameSource } from './frames.ts';
 
 const seed = testSeed;
-const frames = numberSetting('FUZZ_FRAMES', 20_000);
+const frames = numberSetting('FUZZ_FRAMES', { short: 6000, full: 6000, nightly: 20_000 });
 
 const timeoutMs = 120_000 + 2 * frames;
 t.setTimeout(timeoutMs);
@@ -48,7 +48,7 @@ t.test(
       const batch = Array.from({ length: atOnce }, () => script(source, random));
       await Promise.all(batch.map((one) => play(daemon.port, one)));
       sent += batch.reduce((sum, one) => sum + one.frames, 0);
-      if (sent < checkAt) continue;
+      if (sent < Math.min(checkAt, frames)) continue;
       checkAt = sent + framesBetweenChecks;
       // The short timeout is meant for endless random statements, not for the test's own.
       await setStatementTimeout(daemon.address, '0');

@@ -21,28 +21,21 @@ t.setTimeout(240_000);
 /** Enough writes that every server takes part in replicating some of them. */
 const writes = 50;
 
-t.test('all servers get new addresses, one after another', ciOnly, async (t) => {
+t.test('all servers get new addresses, in turn and at once, and lose no write', async (t) => {
   const servers = await Listed.of(t, 3);
   await servers.startAll();
   const before = (await untilThreeVoters(servers)).members.map(({ id }) => id);
+  const checkMembers = async () => {
+    const { members } = await untilThreeVoters(servers);
+    t.strictSame(members.map(({ address }) => address).sort(), servers.addresses.sort());
+    const ids = members.map(({ id }) => id);
+    t.strictSame(ids, before, 'they are the same members');
+  };
   for (const at of [0, 1, 2]) {
     await servers.move(at);
-    const { members } = await untilThreeVoters(servers);
-    t.ok(members.some(({ address }) => address === servers.addresses[at]));
+    await checkMembers();
   }
-  const { members } = await untilThreeVoters(servers);
-  t.strictSame(members.map(({ address }) => address).sort(), servers.addresses.sort());
-  t.strictSame(
-    members.map(({ id }) => id),
-    before,
-    'they are the same members',
-  );
-});
 
-t.test('all servers get new addresses at once, and lose no acknowledged write', async (t) => {
-  const servers = await Listed.of(t, 3);
-  await servers.startAll();
-  const { members } = await untilThreeVoters(servers);
   const ports = [await lastingPort(), await lastingPort(), await lastingPort()];
   const load = await Load.start([
     ...servers.addresses,
@@ -53,10 +46,7 @@ t.test('all servers get new addresses at once, and lose no acknowledged write', 
 
   await servers.moveAll(ports);
   await servers.startAll();
-  const moved = (await untilThreeVoters(servers)).members;
-  const ids = (all: typeof members) => all.map(({ id }) => id);
-  t.strictSame(ids(moved), ids(members), 'they are the same members');
-  t.strictSame(moved.map(({ address }) => address).sort(), servers.addresses.sort());
+  await checkMembers();
   await load.more(writes);
   await load.stop();
   t.strictSame(await load.check(), allWell, `${load.acknowledged.length} writes`);

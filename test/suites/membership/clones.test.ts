@@ -154,18 +154,6 @@ t.test(
   },
 );
 
-t.test('servers that move together may all list just one of them', async (t) => {
-  const servers = await Listed.of(t, 3);
-  await servers.startAll();
-  await untilThreeVoters(servers);
-  await post(servers.addresses[0], 'CREATE TABLE orders AS VALUES (1)');
-  for (const address of servers.addresses) await orders(address);
-  await servers.moveAll([await lastingPort(), await lastingPort(), await lastingPort()]);
-  for (const at of [0, 1, 2]) servers.ownFlags.set(at, ['--cluster', servers.addresses[0]]);
-  await servers.startAll();
-  t.same(await Promise.all(servers.addresses.map(orders)), [1, 1, 1]);
-});
-
 t.test('the members refuse outdated copies that started while all were down', async (t) => {
   const [production, staging] = [await Listed.of(t, 3, auto), await Listed.of(t, 3, auto)];
   const startProduction = async (count) => {
@@ -205,19 +193,33 @@ t.test('the members refuse outdated copies that started while all were down', as
   t.same(await Promise.all(production.addresses.map(orders)), [3, 3, 3]);
 });
 
-t.test('a server that waits for the members on a new host still repairs its files', async (t) => {
+t.test('three servers with one order', async (t) => {
   const servers = await Listed.of(t, 3);
   await servers.startAll();
   await post(servers.addresses[0], 'CREATE TABLE orders AS VALUES (1)');
-  await until(
-    async () => /"host"/.test(await readFile(join(servers.directory(2), 'milestones'), 'utf8')),
-    () => 'the host is recorded',
+
+  await t.test(
+    'one that waits for the members on a new host still repairs its files',
+    async (t) => {
+      await until(
+        async () => /"host"/.test(await readFile(join(servers.directory(2), 'milestones'), 'utf8')),
+        () => 'the host is recorded',
+      );
+      await servers.kill(2);
+      for (const name of ['metadata1', 'metadata2'])
+        await writeFile(join(servers.directory(2), name), Buffer.alloc(32, 0xff));
+      servers.ownFlags.set(2, ['--listen', servers.addresses[2]]);
+      await servers.start(2);
+      await untilThreeVoters(servers);
+      t.equal(await orders(servers.addresses[2]), 1);
+    },
   );
-  await servers.kill(2);
-  for (const name of ['metadata1', 'metadata2'])
-    await writeFile(join(servers.directory(2), name), Buffer.alloc(32, 0xff));
-  servers.ownFlags.set(2, ['--listen', servers.addresses[2]]);
-  await servers.start(2);
-  await untilThreeVoters(servers);
-  t.equal(await orders(servers.addresses[2]), 1);
+
+  await t.test('if they move together, they may all list just one of them', async (t) => {
+    for (const address of servers.addresses) await orders(address);
+    await servers.moveAll([await lastingPort(), await lastingPort(), await lastingPort()]);
+    for (const at of [0, 1, 2]) servers.ownFlags.set(at, ['--cluster', servers.addresses[0]]);
+    await servers.startAll();
+    t.same(await Promise.all(servers.addresses.map(orders)), [1, 1, 1]);
+  });
 });

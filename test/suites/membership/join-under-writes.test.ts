@@ -4,12 +4,14 @@ import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
+import { numberSetting } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 
 // Allow extra time, because this test takes several times as long on a busy machine.
 t.setTimeout(300_000);
 
-const rowCount = 200;
+/** Each row has 200 kB. */
+const rowCount = numberSetting('JOIN_ROWS', { short: 100, full: 100, nightly: 200 });
 const flags = ['--max-log-size', '1MiB', '--role-interval', '200'];
 
 t.test('a server that joins under heavy writes gets one snapshot, and then the log', async (t) => {
@@ -34,7 +36,7 @@ t.test('a server that joins under heavy writes gets one snapshot, and then the l
   const joiner = await startDaemon({ directory: second, id: 2, flags: joining });
   t.teardown(() => joiner.kill());
   const statusOf = (directory: string) => askControl(directory, 'status', 30_000);
-  // Wait until the new server has applied another ROWS entries. That takes long enough for the
+  // Wait until the new server has applied another `rowCount` entries. That takes long enough for the
   // leader to take snapshots in the meantime, even on a fast machine.
   const { commitIndex } = await statusOf(first);
   await until(

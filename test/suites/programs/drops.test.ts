@@ -18,7 +18,7 @@ import { noReference, recentSqlite } from './reference.ts';
 import { differences, hasFailure, type Result } from './result.ts';
 import { forSeeds, Subject } from './subject.ts';
 
-const seeds = numberSetting('DROP_SEEDS', { short: 15, full: 24, nightly: 1000 });
+const seeds = numberSetting('DROP_SEEDS', { short: 15, full: 15, nightly: 1000 });
 const options = { skip: noReference, timeout: 300_000 + seeds * 4000 };
 t.setTimeout(3 * options.timeout);
 

@@ -19,16 +19,17 @@ const cases = {
   'while the others are down': [],
 } as const;
 
+const servers = await Listed.of(t, 3);
+await servers.startAll();
+
 for (const [when, running] of Object.entries(cases)) {
   t.test(`the first server loses its disk and starts as usual ${when}`, async (t) => {
-    const servers = await Listed.of(t, 3);
-    await servers.startAll();
     const before = await untilThreeVoters(servers);
     const [first = ''] = servers.addresses;
     const { cluster } = await reportOf(first);
     const database = new Database({ servers: servers.addresses, database: 'app' });
     t.teardown(() => database.close());
-    await database.exec('CREATE TABLE notes (text TEXT)');
+    await database.exec('DROP TABLE IF EXISTS notes; CREATE TABLE notes (text TEXT)');
     await database.exec("INSERT INTO notes VALUES ('before')");
 
     await servers.lose(0);

@@ -60,6 +60,16 @@ t.test('after a recovery one server of three works alone, and new servers can jo
     startable: true,
   });
 
+  const needsC = { skip: cNodeMissing() ?? ciOnly.skip };
+  await t.test('a C server starts on a recovered directory', needsC, async (t) => {
+    const [{ address, directory, id, process }] = lost;
+    t.equal((await recover(lost[0], '--member', `${id}=${address}`)).code, 0);
+    await convertToC(directory);
+    const server = await startCNode({ directory, id, port: process.port, options: ['latency=20'] });
+    t.teardown(() => server.kill());
+    t.equal(await countRows([address]), 11);
+  });
+
   for (const { directory } of lost) await rm(directory, { recursive: true });
   cluster.nodes.splice(1);
   await cluster.start(first);
@@ -101,21 +111,6 @@ t.test(
   },
 );
 
-t.test(
-  'a C server starts on a recovered directory',
-  { skip: cNodeMissing() ?? ciOnly.skip },
-  async (t) => {
-    const { nodes } = await stoppedCluster(t);
-    const [first] = nodes;
-    t.equal((await recover(first, '--member', `1=${first.address}`)).code, 0);
-    const { directory, process } = first;
-    await convertToC(directory);
-    const server = await startCNode({ directory, port: process.port, options: ['latency=20'] });
-    t.teardown(() => server.kill());
-    t.equal(await countRows([first.address]), 11);
-  },
-);
-
 t.test('a lost server that boots again does not keep clients from the recovered one', async (t) => {
   const cluster = await TestCluster.of(t, 3);
   const [first, second] = cluster.nodes;
@@ -134,15 +129,7 @@ t.test('a lost server that boots again does not keep clients from the recovered 
   t.equal(await countRows([first.address]), 3);
 });
 
-t.test('a recovery writes a changed address into the directory', async (t) => {
-  const cluster = await TestCluster.of(t, 1);
-  const [node] = cluster.nodes as [Node];
-  await node.process.stop();
-  t.equal((await recover(node, '--member', '1=10.9.8.7:9001')).code, 0);
-  t.match(await readFile(join(node.directory, 'info.yaml'), 'utf8'), 'Address: 10.9.8.7:9001');
-});
-
-t.test('a recovery refuses wrong members, and changes nothing', async (t) => {
+t.test('a recovery refuses wrong members, and writes a changed address', async (t) => {
   const cluster = await TestCluster.of(t, 1);
   const [node] = cluster.nodes as [Node];
   const one = `1=${node.address}`;
@@ -167,5 +154,7 @@ t.test('a recovery refuses wrong members, and changes nothing', async (t) => {
     t.equal(code, 2, args.join(' '));
     t.match(err, message, args.join(' '));
   }
-  t.equal((await inspectDataDirectory(node.directory)).lastIndex, lastIndex);
+  t.equal((await inspectDataDirectory(node.directory)).lastIndex, lastIndex, 'nothing changes');
+  t.equal((await recover(node, '--member', '1=10.9.8.7:9001')).code, 0);
+  t.match(await readFile(join(node.directory, 'info.yaml'), 'utf8'), 'Address: 10.9.8.7:9001');
 });

@@ -1,7 +1,7 @@
 // Plan: parts 10
 
 import t from 'tap';
-import { isInThisPart, numberSetting, testSeed } from '../../support/settings.ts';
+import { isInThisPart, numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
 import { type Outcome, runSeed } from './run-seed.ts';
 
 /** The number of trace lines to print for a failed seed. */
@@ -11,9 +11,9 @@ const seeds = numberSetting('SIM_SEEDS', { short: 20, full: 30, nightly: 2000 })
 t.setTimeout(300_000 + seeds * 3000);
 
 t.test('two runs of one seed are equal, with registers and with SQL', async (t) => {
-  // Seeds 30 and 33 are included because they cover incremental snapshot transfer, in which a
-  // server catches up by receiving only the pages that it lacks.
-  for (const seed of [8, 11, 20, 30, 33]) {
+  // Seeds 30 (SQL) and 33 (registers) come first because they cover incremental snapshot transfer,
+  // in which a server catches up by receiving only the pages that it lacks.
+  for (const seed of sampleOf('REPEATED_SEEDS', [30, 33, 8, 11, 20], 2)) {
     const [first, second] = [await runSeed(seed, 1e6), await runSeed(seed, 1e6)];
     t.equal(first.summary.hash, second.summary.hash, `seed ${seed}`);
     t.strictSame(first.lines, second.lines);

@@ -1,6 +1,7 @@
 // Plan: long
 
 /** A server that has lost every copy of a page stays up, whichever of its parts needs the page. */
+import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -10,7 +11,7 @@ import { sqlite } from '../../../support/native-sqlite.ts';
 import { sampleOf } from '../../../support/settings.ts';
 import { until } from '../../../support/until.ts';
 import { ask } from '../../../support/web-client.ts';
-import { fillAndCompact, flip, named, single, small, sql } from './single-server.ts';
+import { fillAndCompact, filledOnce, flip, named, sql } from './single-server.ts';
 
 t.setTimeout(600_000);
 
@@ -34,19 +35,21 @@ async function onceServing(port: number, database: string, query: string) {
   return answer;
 }
 
-/** Starts a server that has lost the page of `logs` with this text, and has found that out. */
-async function afterLoss(t, text: string) {
-  const { directory, port, root, start } = await single(t, small);
-  const address = `127.0.0.1:${port}`;
-  const command = (...args: string[]) => dqlited([...args, '--servers', address]);
-  const first = await start();
+const compacted = await filledOnce(t, async (port, directory) => {
   await sql(port, 'logs', `CREATE TABLE marked (v /* ${pages['the first page']} */)`, 'SELECT 1');
-  t.match(await command('database', 'set', 'logs', 'changes', 'on'), { code: 0 });
+  const set = ['database', 'set', 'logs', 'changes', 'on', '--servers', `127.0.0.1:${port}`];
+  assert.equal((await dqlited(set)).code, 0);
   await fillAndCompact(port, directory);
   // Write enough to push the last copy of the first page out of the log.
   const writes = Array.from({ length: 12 }, () => 'REPLACE INTO t VALUES (1, randomblob(300000))');
   await sql(port, 'app', 'CREATE TABLE t (id INTEGER PRIMARY KEY, v)', ...writes, 'SELECT 1');
-  await first.stop();
+});
+
+/** Starts a server that has lost the page of `logs` with this text, and has found that out. */
+async function afterLoss(t, text: string) {
+  const { directory, port, root, start } = await compacted(t);
+  const address = `127.0.0.1:${port}`;
+  const command = (...args: string[]) => dqlited([...args, '--servers', address]);
   for (const path of named(directory, /^(checkpoint|snapshot-[\d-]+)$/)) flip(path, text);
 
   const server = await start(['--fingerprint-interval', '10ms']);

@@ -42,7 +42,7 @@ import { type Image, imageOf, type Prepared, prepare, writeImage } from './prepa
 
 const seed = testSeed;
 /** The percentage of the pairs that run. */
-const share = numberSetting('DAMAGE_PAIRS', { short: 1, full: 1, nightly: 20 });
+const share = numberSetting('DAMAGE_PAIRS', { short: 0.3, full: 0.3, nightly: 20 });
 const only = new RegExp(textSetting('DAMAGE_ONLY', ''));
 
 const history = await History.record();
@@ -97,7 +97,7 @@ async function runAll(title: string, mode: Mode) {
     ...comebackPairs(mode.prepared, present),
   ]
     .map((damages, number) => ({ damages, number }))
-    .filter(({ damages }) => damages.length === 1 || random.int(0, 99) < share)
+    .filter(({ damages }) => damages.length === 1 || random.int(0, 999) < 10 * share)
     .filter((_, at) => isInThisPart(at))
     .filter(({ damages }) => only.test(`${title}: ${describe(damages)}`));
   const tally = new Tally();

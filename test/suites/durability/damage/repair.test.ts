@@ -34,10 +34,10 @@ import { imageOf } from './prepared.ts';
 import {
   conditionsOf,
   fillAndCompact,
+  filledOnce,
   flip,
   named,
   single,
-  small,
   sql,
   stacksIn,
 } from './single-server.ts';
@@ -65,14 +65,19 @@ function untilArchiveIsKnown(directory: string): Promise<void> {
   );
 }
 
+const lines = 'SELECT sum(length(text)), sum(unicode(text)) FROM lines';
+let intactLines: string;
+const compacted = await filledOnce(t, async (port, directory) => {
+  await sql(port, 'app', 'CREATE TABLE t (v)', "INSERT INTO t VALUES ('precious')", 'SELECT 1');
+  // More rows than fit in memory, so that a scan has to read the checkpoint.
+  await fillAndCompact(port, directory, 3000);
+  intactLines = await sql(port, 'logs', lines);
+});
+
 await t.test(
   'one page that is damaged in both copies costs that page and nothing else',
   async (t) => {
-    const { directory, port, root, start } = await single(t, small);
-    const first = await start();
-    await sql(port, 'app', 'CREATE TABLE t (v)', "INSERT INTO t VALUES ('precious')", 'SELECT 1');
-    await fillAndCompact(port, directory);
-    await first.stop();
+    const { directory, port, root, start } = await compacted(t);
     for (const path of named(directory, /^(checkpoint|snapshot-[\d-]+)$/)) flip(path, 'Qz7#unique');
 
     const before = imageOf(directory);
@@ -119,19 +124,14 @@ await t.test(
 await t.test(
   'a snapshot and a checkpoint that are damaged in different pages lose nothing',
   async (t) => {
-    const { directory, port, start } = await single(t, small);
-    const first = await start();
-    await fillAndCompact(port, directory);
-    const lines = 'SELECT sum(length(text)), sum(unicode(text)) FROM lines';
-    const expected = await sql(port, 'logs', lines);
-    await first.stop();
+    const { directory, port, start } = await compacted(t);
     for (const path of named(directory, /^snapshot-[\d-]+$/)) flip(path, 'Qz7#unique');
     flip(join(directory, 'checkpoint'), 'line 100 ');
     t.match(await dqlited(['doctor', directory]), { code: 0, out: /still hold all the data/ });
 
     const server = await start();
     await until(
-      async () => (await sql(port, 'logs', lines).catch(() => undefined)) === expected,
+      async () => (await sql(port, 'logs', lines).catch(() => undefined)) === intactLines,
       () => `the server has rebuilt its data: ${server.log()}`,
     );
     const conditions = await conditionsOf(directory);
@@ -313,20 +313,16 @@ await t.test(
   },
 );
 
-await t.test('a damaged address in info.yaml is told from a wrong --address', async (t) => {
-  const { directory, start } = await single(t, []);
-  await (await start()).stop();
-  const info = join(directory, 'info.yaml');
-  writeFileSync(info, readFileSync(info, 'utf8').replace('127.0.0.1', '127.0.0.3'));
-  t.match((await dqlited(['doctor', directory])).out, /has the address 127.0.0.3:\d+, but its log/);
-  await t.rejects(start(), /whether info.yaml is damaged.* --salvage OUT/);
-});
-
-await t.test('a damaged ID in info.yaml is refused by doctor and start', async (t) => {
+await t.test('a damaged address or ID in info.yaml is refused by doctor and start', async (t) => {
   const { directory, port, start } = await single(t, []);
   await (await start()).stop();
   const info = join(directory, 'info.yaml');
-  writeFileSync(info, readFileSync(info, 'utf8').replace('ID: 1', 'ID: 3'));
+  const intact = readFileSync(info, 'utf8');
+  writeFileSync(info, intact.replace('127.0.0.1', '127.0.0.3'));
+  t.match((await dqlited(['doctor', directory])).out, /has the address 127.0.0.3:\d+, but its log/);
+  await t.rejects(start(), /whether info.yaml is damaged.* --salvage OUT/);
+
+  writeFileSync(info, intact.replace('ID: 1', 'ID: 3'));
   const doctor = await dqlited(['doctor', directory]);
   t.match(doctor, { code: 1, out: /correct its ID to 1/ });
   t.notMatch(doctor.err, /other members/);
@@ -489,11 +485,10 @@ await t.test(
 );
 
 await t.test('a repair whose restart is refused tries again instead of exiting', async (t) => {
-  const { directory, port, start } = await single(t, small);
+  const { directory, port, start } = await compacted(t);
   const server = await start();
-  // More rows than fit in memory, so that a scan has to read the checkpoint.
-  await fillAndCompact(port, directory, 3000);
   const count = () => sql(port, 'logs', 'SELECT count(text) FROM lines').catch(() => undefined);
+  t.equal(await count(), '3000');
   const info = join(directory, 'info.yaml');
   const intact = readFileSync(info);
   writeFileSync(info, '{');

@@ -1,5 +1,5 @@
 /** Runs a cluster of one as a real process, and damages its files. */
-import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
 import { askControl } from '../../../../src/observe/control.ts';
@@ -12,15 +12,31 @@ import { until } from '../../../support/until.ts';
 export const small = ['--memory', '2MiB', '--snapshot-threshold', '4', '--snapshot-trailing', '4'];
 
 /** A single server that can be restarted on the same directory and port. */
-export async function single(t: Test, flags: readonly string[]) {
+export async function single(t: Test, flags: readonly string[], port?: number) {
   const root = await temporaryDirectory(t);
-  const options = { directory: join(root, 'data'), port: await lastingPort(), flags };
+  const options = { directory: join(root, 'data'), port: port ?? (await lastingPort()), flags };
   const start = async (more: readonly string[] = []) => {
     const server = await startDaemon({ ...options, flags: [...flags, ...more] });
     t.teardown(() => server.kill());
     return server;
   };
   return { ...options, root, start };
+}
+
+/**
+ * Has `fill` write to a `small` server, and stops that. Returns a function like `single`, whose
+ * servers each have a copy of the directory. They share a port, so only one can run at a time.
+ */
+export async function filledOnce(owner: Test, fill: (port: number, path: string) => Promise<void>) {
+  const { directory, port, start } = await single(owner, small);
+  const server = await start();
+  await fill(port, directory);
+  await server.stop();
+  return async (t: Test) => {
+    const copy = await single(t, small, port);
+    cpSync(directory, copy.directory, { recursive: true });
+    return copy;
+  };
 }
 
 export async function sql(
