@@ -3,6 +3,7 @@
 import t from 'tap';
 import { metricOf, Subscriber } from '../../support/subscriber.ts';
 import { suspend } from '../../support/suspend.ts';
+import { until } from '../../support/until.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { MixedCluster } from './mixed-cluster.ts';
 
@@ -37,29 +38,30 @@ async function followed(t, firstPort: number) {
   return { cluster, follower, live, set, subscribe };
 }
 
-t.test('a live query sees a write that only a snapshot brings to its server', async (t) => {
-  const { cluster, follower, live, set } = await followed(t, 22740);
-  const snapshots = () => metricOf(follower.address, 'dqlited_snapshots_received_total');
-  const before = await snapshots();
+t.test('after a snapshot, a live query ends, and the next one sees the missed write', async (t) => {
+  const { cluster, follower, live, set, subscribe } = await followed(t, 22740);
   let n = 1;
   // Repeat until the follower receives a snapshot. While it is paused, its socket buffers some
   // entries, so it may be able to catch up without one.
-  for (let round = 0; round < 10 && (await snapshots()) === before; round++) {
+  for (let round = 0; round < 10 && !live.isEnded; round++) {
     suspend(follower.process.processId);
     for (let i = 0; i < 2 * missedWrites; i++) {
       await cluster.exec('app', 'REPLACE INTO filler VALUES (1, randomblob(300000))');
-      if (i === missedWrites) await set(++n);
     }
-    process.kill(follower.process.processId, 'SIGCONT');
-    await live.until(lineOf(n));
     await set(++n);
-    await live.until(lineOf(n));
+    process.kill(follower.process.processId, 'SIGCONT');
+    await until(
+      () => live.isEnded || live.lines.at(-1) === lineOf(n),
+      () => `the end or ${n} after ${live.lines.at(-1)}`,
+    );
   }
-  t.ok((await snapshots()) > before, 'the server has got a snapshot');
-  t.strictSame(
-    live.lines,
-    Array.from({ length: n + 1 }, (_, i) => lineOf(i)),
-  );
+  t.equal(await live.ending(), 'BUSY');
+  t.ok((await metricOf(follower.address, 'dqlited_snapshots_received_total')) > 0);
+  const next = await subscribe();
+  await next.until(lineOf(n));
+  await set(n + 1);
+  await next.until(lineOf(n + 1));
+  t.strictSame(next.lines, [lineOf(n), lineOf(n + 1)]);
 });
 
 t.test(
