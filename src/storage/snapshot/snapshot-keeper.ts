@@ -413,11 +413,14 @@ export class SnapshotKeeper {
 
   async #measure(): Promise<Footprint> {
     const { checkpoint, directory, disk, log } = this.#deps;
+    const oldest = this.#files.oldest?.index ?? 0;
+    // Only the next save finds out whether a follower still needs the log that is kept for it.
+    const keptAfter = Math.min(oldest, this.#neededFrom ?? oldest) as Index;
     return {
       dataBytes: this.#dataBytes,
       directoryBytes: await storeBytes(disk, directory),
       checkpointBytes: checkpoint.fileBytes,
-      logBytes: await log().bytesAfter(this.#files.oldest?.index ?? (0 as Index)),
+      logBytes: await log().bytesAfter(keptAfter),
     };
   }
 

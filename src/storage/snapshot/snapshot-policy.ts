@@ -126,7 +126,7 @@ export interface Footprint {
   /** All snapshots and segments, and the checkpoint. */
   readonly directoryBytes: number;
   readonly checkpointBytes: number;
-  /** The closed segments that follow the oldest snapshot. */
+  /** The closed segments that follow the oldest snapshot, or that are kept for a follower. */
   readonly logBytes: number;
 }
 
