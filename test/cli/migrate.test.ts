@@ -211,12 +211,17 @@ for (const setting of ['auto', 'on', 'off']) {
       `${rebuild} INSERT INTO posts VALUES (NULL)`,
       `PRAGMA foreign_keys=ON; ${rebuild}`,
       `PRAGMA foreign_keys=off; BEGIN; ${rebuild} PRAGMA foreign_key_check; COMMIT; PRAGMA foreign_keys=on`,
+      `PRAGMA legacy_alter_table=ON; ALTER TABLE main.users RENAME TO old;
+        CREATE TABLE users (id INTEGER PRIMARY KEY, name NOT NULL);
+        INSERT INTO users SELECT * FROM old; DROP TABLE old`,
     ];
     for (const [i, text] of variants.entries()) {
       const name = `rebuild-${setting}-${i}`;
       await create(name);
       t.match(await migrate(name, { '1.sql': family, '2.sql': text }), { code: 0 });
       t.strictSame(await values(name, 'SELECT count(user) FROM posts'), [2], text);
+      const parents = `SELECT "table" FROM pragma_foreign_key_list('posts')`;
+      t.strictSame(await values(name, parents), ['users']);
     }
 
     const split = `split-${setting}`;
