@@ -286,7 +286,8 @@ function spared(chosen: Listed[], all: Listed[], end: 'from' | 'to', start = cho
 /** Returns why a database is erased only by its ID. A live database may lose its past with it. */
 function doubtsAbout({ name, newName, state }: Listed): string[] {
   const text = textOfName(name);
-  if (state === 'renamed') return [`"${text}" was renamed to "${newName}", which shares its past`];
+  if (state === 'renamed')
+    return [`"${text}" was renamed or copied to "${newName}", which shares its past`];
   if (state === 'unclear')
     return [`the archive does not show whether "${text}" was dropped or renamed`];
   if (state !== 'unknown') return [];

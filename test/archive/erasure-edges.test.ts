@@ -112,7 +112,7 @@ t.test('in a directory', async (t) => {
     await must('database', 'rename', 'before', 'after');
     await untilArchived(cluster, node, undefined);
     const { code, err, out } = await erase('leaving', 'before', '--all-dropped', '--yes');
-    t.match({ code, err }, { code: 2, err: /"before" was renamed to "after"/ });
+    t.match({ code, err }, { code: 2, err: /"before" was renamed or copied to "after"/ });
     t.match(out, /leaving .* dropped .*\nbefore .* renamed to after/);
     t.equal(await restored(store, ...flags), marker);
     t.match(await erase('before', '--id', /after +(\d+)/.exec(out)[1], '--yes'), {
