@@ -1,12 +1,11 @@
 import { effectsOf } from '../../../packages/client/src/internal.ts';
 import { internalHint } from '../../base/sql-hints.ts';
-import { leadingTokens, pragmaOf } from '../../base/sql-kinds.ts';
+import { pragmaOf } from '../../base/sql-kinds.ts';
 import { isOn, switchKeysPragma } from '../../base/sql-pragmas.ts';
+import { schemaChangeOf } from '../../sql/rebuild/schema-log.ts';
 import type { Statement } from '../sql/script-reader.ts';
 
 type Keys = 'default' | 'on' | 'off';
-
-const dropOrRename = /^DROP TABLE |^ALTER TABLE .* RENAME TO\b/s;
 
 /**
  * Returns a file's statements as they run inside its transaction, where SQLite would ignore
@@ -23,7 +22,8 @@ export async function* withKeySwitches(
   const expand = (statement: Statement): Statement | Statement[] => {
     const { effects, line, sql } = statement;
     if (effects.changesRows) return statement;
-    if (dropsTable && dropOrRename.test(leadingTokens(sql, 7).join(' ')))
+    const action = dropsTable ? schemaChangeOf(sql)?.action : undefined;
+    if (action === 'drop' || action === 'rename')
       return [switchTo('off', line), statement, switchTo(keys, line)];
     const pragma = pragmaOf(sql);
     if (pragma?.name !== 'foreign_keys' || pragma.argument === undefined) return statement;
