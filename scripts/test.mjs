@@ -416,7 +416,8 @@ function countTests({ name, plan }, code, lines) {
   const hasCrashed = code !== 0 && failed === 0;
   const skips = lines.flatMap(skipIn);
   const isSilent = code === 0 && of('pass') + failed + skips.length === 0;
-  const forbidden = isCi ? skips.filter(({ reason }) => !plan.allowedSkips.includes(reason)) : [];
+  const allowed = [...plan.allowedSkips, 'runs in .ci/nightly'];
+  const forbidden = isCi ? skips.filter(({ reason }) => !allowed.includes(reason)) : [];
   counts.passed += of('pass');
   counts.failed += (hasCrashed || isSilent ? 1 : failed) + forbidden.length;
   counts.skipped += skips.length - forbidden.length;

@@ -22,7 +22,7 @@
  * | `both-engines`   | CI runs it again on the engine `sqlite-full` (see `engineSuites`).         |
  * | `real-clock`     | The file runs in real time instead of on the test clock.                   |
  * | `downloads`      | It may download packages, and so may need NODE_EXTRA_CA_CERTS.             |
- * | `may-skip "WHY"` | CI allows a skip for this reason. Any other skip fails the run.            |
+ * | `may-skip "WHY"` | CI allows a skip for this reason. Any other but `nightlyOnly` is a failure.|
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';

@@ -1,7 +1,7 @@
 /**
  * Reads the settings that control the seed of the tests, and how many rounds they run. `npm test`
  * should take at most three minutes on two CPUs. `.ci/run` sets the CI variable, and should take at
- * most 45 minutes. `.ci/nightly` also sets NIGHTLY, and has no time limit. A file's tag decides
+ * most 30 minutes. `.ci/nightly` also sets NIGHTLY, and has no time limit. A file's tag decides
  * which of these runs include it (see test/plan.ts).
  */
 
@@ -27,6 +27,12 @@ export const testEngine = textSetting('TEST_ENGINE', '');
 
 /** Options for a test that runs only if CI is set. */
 export const ciOnly = { skip: runsInFull ? false : 'runs with CI=1' };
+
+/**
+ * Options for a costly test that only the nightly run includes, because a cheaper one exercises the
+ * same mechanism on every commit.
+ */
+export const nightlyOnly = { skip: isNightly ? false : 'runs in .ci/nightly' };
 
 const [part = 1, partCount = 1] = setting('TEST_PART')?.split('/').map(Number) ?? [];
 
