@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { LeaderAccess } from '../../src/admin/leader-access.ts';
@@ -15,6 +16,7 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { contentOfFile, crashAfter, sqlite } from '../support/native-sqlite.ts';
+import { isNightly, nightlyOnly, sampleOf } from '../support/settings.ts';
 import { sharedDaemon } from '../support/shared-servers.ts';
 import { until } from '../support/until.ts';
 
@@ -70,15 +72,15 @@ async function contentOf(database: string, address = daemon.address): Promise<st
 
 t.test('a file becomes a database, whatever its form', async (t) => {
   const forms = {
+    large: ['PRAGMA page_size=65536'],
+    vacuumed: ['PRAGMA auto_vacuum=INCREMENTAL'],
     usual: [],
     small: ['PRAGMA page_size=512'],
-    large: ['PRAGMA page_size=65536'],
     log: ['PRAGMA journal_mode=WAL'],
     smallWithLog: ['PRAGMA page_size=1024', 'PRAGMA journal_mode=WAL'],
     keptJournal: ['PRAGMA journal_mode=PERSIST'],
-    vacuumed: ['PRAGMA auto_vacuum=INCREMENTAL'],
   };
-  for (const [name, first] of Object.entries(forms)) {
+  for (const [name, first] of sampleOf('FILE_FORMS', Object.entries(forms), 2)) {
     const path = make(name, ...first);
     const { code, err } = await load(name, path);
     t.equal(code, 0, err);
@@ -115,7 +117,7 @@ t.test(
       journal: "BEGIN; UPDATE t SET v = 'lost' || v; DELETE FROM gaps",
     };
     for (const [ending, statements] of Object.entries(endings)) {
-      for (const pageSize of [1024, 4096]) {
+      for (const pageSize of sampleOf('PAGE_SIZES', [1024, 4096], 1)) {
         const name = `died-${ending}-${pageSize}`;
         const path = make(`volume/${name}`, `PRAGMA page_size=${pageSize}`);
         crashAfter(path, statements);
@@ -139,17 +141,17 @@ t.test('a file that is cut off or damaged replaces nothing', async (t) => {
   const changed = Buffer.from(good);
   changed.write('x', good.indexOf(value));
   const damaged = {
-    'half of it': [good.subarray(0, 65_536), /truncated/],
-    'without the end of a blob': [good.subarray(0, -100), /truncated/],
-    'with a hole': [Buffer.from(good).fill(0, 20 * 4096, 23 * 4096), /is damaged/],
     'with a row that its index lacks': [changed, /missing from index by_v/],
+    'without the end of a blob': [good.subarray(0, -100), /truncated/],
+    'half of it': [good.subarray(0, 65_536), /truncated/],
+    'with a hole': [Buffer.from(good).fill(0, 20 * 4096, 23 * 4096), /is damaged/],
     'with a wrong schema': [
       Buffer.from(good.toString('latin1').replace('CREATE INDEX', 'CREATE INDEY'), 'latin1'),
       /malformed database schema/,
     ],
     empty: [Buffer.alloc(0), /it is empty/],
   } as const;
-  for (const [name, [bytes, cause]] of Object.entries(damaged)) {
+  for (const [name, [bytes, cause]] of sampleOf('DAMAGES', Object.entries(damaged), 2)) {
     writeFileSync(file('bad'), bytes);
     const { code, err } = await load('good', file('bad'), '--force');
     t.not(code, 0, name);
@@ -192,7 +194,8 @@ t.test(
       'collation uint':
         "CREATE TABLE f(x COLLATE uint UNIQUE); INSERT INTO f VALUES ('a10'), ('a9')",
     };
-    for (const [needed, schema] of Object.entries(schemas)) {
+    const [module, ...others] = Object.entries(schemas);
+    for (const [needed, schema] of [module, ...sampleOf('MISSING_FEATURES', others, 1)]) {
       const path = file(needed);
       sqlite(path, 'CREATE TABLE kept AS SELECT 7 AS x', schema);
       const named = new RegExp(`needs the ${needed} \\(for f\\)`);
@@ -204,24 +207,30 @@ t.test(
     t.match(await sql('module fts4', 'CREATE VIRTUAL TABLE g USING fts4(x)'), {
       err: /no such module: fts4/,
     });
-    const other = ['-s', (await daemonFor(t, ['--engine', 'wa-sqlite'])).address];
-    await dqlited(['import', 'app', file('module fts4'), '--force', ...other]);
-    t.match(await dqlited(['sql', 'app', 'DROP TABLE f', ...other]), { code: 0 }, 'with wa-sqlite');
-    sqlite(
-      file('series'),
-      'PRAGMA page_size=1024',
-      'CREATE VIEW v AS SELECT * FROM completion(1)',
-      schemas['module fts4'],
-      'CREATE TABLE c(x CHECK (sha3(x) > 0))',
-    );
-    t.match(await load('series', file('series'), '--force'), {
-      code: 0,
-      err: /^loaded .*\n.*module completion .* module fts4 .* function sha3/,
-    });
-    sqlite(file('ordered'), 'PRAGMA page_size=1024', schemas['collation uint']);
-    t.match(await load('ordered', file('ordered'), '--force'), {
-      code: 1,
-      err: /without their collation/,
+    await t.test('the same holds for another engine and page size', nightlyOnly, async (t) => {
+      const other = ['-s', (await daemonFor(t, ['--engine', 'wa-sqlite'])).address];
+      await dqlited(['import', 'app', file('module fts4'), '--force', ...other]);
+      t.match(
+        await dqlited(['sql', 'app', 'DROP TABLE f', ...other]),
+        { code: 0 },
+        'with wa-sqlite',
+      );
+      sqlite(
+        file('series'),
+        'PRAGMA page_size=1024',
+        'CREATE VIEW v AS SELECT * FROM completion(1)',
+        schemas['module fts4'],
+        'CREATE TABLE c(x CHECK (sha3(x) > 0))',
+      );
+      t.match(await load('series', file('series'), '--force'), {
+        code: 0,
+        err: /^loaded .*\n.*module completion .* module fts4 .* function sha3/,
+      });
+      sqlite(file('ordered'), 'PRAGMA page_size=1024', schemas['collation uint']);
+      t.match(await load('ordered', file('ordered'), '--force'), {
+        code: 1,
+        err: /without their collation/,
+      });
     });
   },
 );
@@ -242,6 +251,7 @@ t.test('clients see the old content, then the new one, and can continue', async 
   while (!isOver) {
     const [row = {}] = await database.query('SELECT * FROM t LIMIT 1').all();
     seen.add(Object.keys(row).join());
+    if (!isNightly) await pause(10);
   }
   t.equal((await loading).code, 0);
   t.strictSame(
@@ -288,7 +298,7 @@ t.test('an interrupted import leaves nothing behind', async (t) => {
   );
 });
 
-t.test('followers and restarted servers have the same content', async (t) => {
+t.test('followers and restarted servers have the same content', nightlyOnly, async (t) => {
   const directory = await temporaryDirectory(t);
   const leader = await startDaemon({ directory });
   const next = await startDaemon({
@@ -318,6 +328,9 @@ t.test('mistakes get a sentence', async (t) => {
   const damaged = readFileSync(make('damaged', 'PRAGMA page_size=1024')).subarray(0, 3000);
   writeFileSync(file('damaged'), damaged);
   t.match(await load('wrong', file('damaged')), { code: 1, err: /SQLite cannot read/ });
+});
+
+t.test('a file that exceeds a limit names it', nightlyOnly, async (t) => {
   const small = await daemonFor(t, ['--max-transaction-pages', '16']);
   const refused = await dqlited(['import', '-s', small.address, 'app', file('new')]);
   t.match(refused, { code: 1, err: /too large for one transaction: see --max-transaction-pages/ });
