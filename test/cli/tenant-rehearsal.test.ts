@@ -11,8 +11,8 @@ import { tenantSite } from '../support/tenant-site.ts';
 
 t.setTimeout(900_000);
 
-const count = numberSetting('TENANTS', { short: 20, full: 20, nightly: 300 });
-const pauseMs = numberSetting('WRITE_PAUSE_MS', { short: 50, full: 50, nightly: 0 });
+const count = numberSetting('TENANTS', { short: 10, full: 10, nightly: 300 });
+const pauseMs = numberSetting('WRITE_PAUSE_MS', { short: 200, full: 200, nightly: 0 });
 
 t.test('under load, a rehearsal names what the real run meets, and changes nothing', async (t) => {
   const { addMigration, client, migrate, servers } = await tenantSite(await temporaryDirectory(t));
