@@ -7,13 +7,15 @@ import { Sql } from '../../../packages/client/src/sql.ts';
 import { type Random, seededRandom } from '../../../src/base/random.ts';
 import { type BatchStatement, batchTables, randomStatement } from '../../support/batches.ts';
 import { daemonFor } from '../../support/daemon.ts';
-import { ask, LibsqlStream, post, statement } from '../../support/libsql.ts';
+import { ask, execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
 import { numberSetting, testSeed } from '../../support/settings.ts';
 import { sharedCluster } from '../../support/shared-servers.ts';
 import { until } from '../../support/until.ts';
 import { HranaSocket } from '../../support/web-client.ts';
 
 const rounds = numberSetting('BATCHES', { short: 2, full: 2, nightly: 200 });
+/** More than the 8192 steps that one request to the leader covers. */
+const manySteps = numberSetting('BATCH_STEPS', { short: 9000, full: 9000, nightly: 35_000 });
 
 const cluster = await sharedCluster();
 const leader = (await cluster.leader()).address;
@@ -209,7 +211,7 @@ for (const [way, run] of Object.entries(atomicBatches)) {
       bare('RELEASE s'),
     ]);
     for (const [all, expected, maxRequests] of [
-      [[...inserts(35_000), ...inserts(1)], /UNIQUE constraint failed/, 8],
+      [[...inserts(manySteps), ...inserts(1)], /UNIQUE constraint failed/, 4 + manySteps / 8192],
       [mixed, { 2398: [['600']] }, 3],
     ] as const) {
       const before = await requestsOn(name);
@@ -237,25 +239,34 @@ t.test('named arguments and scripts take a few requests too', async (t) => {
 });
 
 t.test('a step that meets a limit fails alone, and its dependents do not run', async (t) => {
-  const flags = ['--max-message-size', '1MiB', '--statement-timeout', '500ms'];
-  const { address } = await daemonFor(t, flags);
+  const noTimeouts = ['--statement-timeout', '0', '--idle-transaction-timeout', '0'];
+  const { address } = await daemonFor(t, ['--max-message-size', '1MiB', ...noTimeouts]);
+  const setTimeoutTo = async (body: string) => {
+    const url = `http://${address}/api/settings/statementTimeout`;
+    t.equal((await fetch(url, { method: 'PUT', body })).status, 200);
+  };
   const endless = 'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)';
   // The long write moves the transaction to an SQL thread.
   const long = `${endless} INSERT INTO items (n) SELECT x FROM (SELECT x FROM c LIMIT 1e5) WHERE x < 0`;
-  for (const start of ['SELECT 1', long]) {
-    for (const [sql, message] of [
-      [`${endless} SELECT x FROM c`, /response is too large/],
-      [`${endless} SELECT count(*) FROM c`, /--statement-timeout/],
-    ] as const) {
+  // A slow machine needs any amount of time for the long write and for a large response, so
+  // neither runs under a timeout.
+  for (const [sql, timeout, message] of [
+    [`${endless} SELECT x FROM c`, '0', /response is too large/],
+    [`${endless} SELECT count(*) FROM c`, '500ms', /--statement-timeout/],
+  ] as const) {
+    for (const start of ['SELECT 1', long]) {
+      const stream = new LibsqlStream(`http://${address}/${await newDatabase(address)}`);
+      await stream.send(execute('BEGIN IMMEDIATE'), execute(start));
       const [first, second, third, fourth] = inserts(4).map((one) => stepOf(one));
       const steps = [
-        ...['BEGIN IMMEDIATE', start].map((one) => stepOf(bare(one))),
-        ...[first, second, stepOf(bare(sql)), { ...third, condition: ok(4) }, fourth],
+        ...[first, second, stepOf(bare(sql)), { ...third, condition: ok(2) }, fourth],
         ...['COMMIT', 'SELECT group_concat(n) FROM items'].map((one) => stepOf(bare(one))),
       ];
-      const place = `${address}/${await newDatabase(address)}`;
-      const outcomes = (await libsqlBatches.pipeline?.(place, steps)) ?? [];
-      t.match(outcomes.slice(3, 7), [[[], 1, '2'], message, null, [[], 1, '3']]);
+      await setTimeoutTo(timeout);
+      const [response] = await stream.send({ type: 'batch', batch: { steps } }, { type: 'close' });
+      await setTimeoutTo('0');
+      const outcomes = outcomesOf(response);
+      t.match(outcomes.slice(1, 5), [[[], 1, '2'], message, null, [[], 1, '3']]);
       t.match(outcomes.at(-1), [[[{ value: '0,1,3' }]]]);
     }
   }
