@@ -11,7 +11,7 @@ import { cNodeMissing } from '../../suites/interop/c-node.ts';
 import { MixedCluster } from '../../suites/mixed/mixed-cluster.ts';
 import { errorLines, temporaryDirectory } from '../../support/daemon.ts';
 import { Listed, untilThreeVoters } from '../../support/listed.ts';
-import { testSeed } from '../../support/settings.ts';
+import { nightlyOnly, numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection, WireFailure } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
 import { randomProgram } from '../diff/program.ts';
@@ -23,6 +23,13 @@ import { command, linesAfter, Subscriber, switchFeed } from './subscriber.ts';
 t.setTimeout(900_000);
 
 const seed = testSeed;
+const lostDisks = numberSetting('LOST_DISKS', { short: 1, full: 1, nightly: 3 });
+/** The rows of the large database, which take 2 kB each, and a cache that cannot hold them. */
+const rows = numberSetting('LARGE_ROWS', { short: 1200, full: 1200, nightly: 3000 });
+const memory = `${Math.ceil(rows / 750)}MiB`;
+const pauseMs = numberSetting('WRITE_PAUSE_MS', { short: 600, full: 600, nightly: 100 });
+/** Each writer's least number of transactions, however soon the faults are over. */
+const minWrites = 30;
 
 /**
  * Runs statements on the current leader and ignores failures, since the feed must report whatever
@@ -81,7 +88,7 @@ t.test(
     const random = seededRandom(seed);
     const directory = await temporaryDirectory(t);
     const snapshots = ['--snapshot-threshold', '30', '--snapshot-trailing', '30'];
-    const servers = await Listed.of(t, 3, ['--memory', '4MiB', ...snapshots]);
+    const servers = await Listed.of(t, 3, ['--memory', memory, ...snapshots]);
     await servers.startAll();
     const { addresses } = servers;
     const all = addresses.join(',');
@@ -100,7 +107,7 @@ t.test(
     // Fill this database with more data than fits in the servers' memory.
     await runOnce(addresses, 'large', [
       'CREATE TABLE IF NOT EXISTS t(id INTEGER PRIMARY KEY, n, body)',
-      'REPLACE INTO t SELECT value, 0, hex(randomblob(1000)) FROM generate_series(1, 3000)',
+      `REPLACE INTO t SELECT value, 0, hex(randomblob(1000)) FROM generate_series(1, ${rows})`,
     ]);
     // These copies are built from filtered feeds in the typed format, using only the documented
     // rules.
@@ -126,9 +133,12 @@ t.test(
       isWriting = false;
     });
     const keepWriting = async (name, next) => {
-      while (isWriting) await run(addresses, name, next()).then(() => pause(100));
+      for (let count = 0; isWriting || count < minWrites; count++) {
+        await run(addresses, name, next());
+        if (isWriting) await pause(pauseMs);
+      }
     };
-    const change = () => [`UPDATE t SET n = n + 1 WHERE id = ${random.int(1, 3000)}`];
+    const change = () => [`UPDATE t SET n = n + 1 WHERE id = ${random.int(1, rows)}`];
     const writers = [
       ...Object.entries(programs).map(([name, steps]) =>
         keepWriting(name, () => steps.shift() ?? []),
@@ -142,12 +152,12 @@ t.test(
     await runOnce(addresses, 'large', ['UPDATE t SET n = n + 1 WHERE id % 4 = 0']);
     await servers.start(addresses.indexOf(leader));
     await load(all, 'plain', randomProgram(random, 0).steps[0], join(directory, 'plain.1'));
-    // Replace every server in turn with an empty one, so that no remaining server was present when
-    // the first commits were made.
+    // Replace servers with empty ones. The nightly run replaces each in turn, so that no remaining
+    // server was present when the first commits were made.
     const firstIndex = Math.min(
       ...readers.map(({ firstCursor }) => Number(firstCursor.split('-')[1])),
     );
-    for (const at of [0, 1, 2]) {
+    for (let at = 0; at < lostDisks; at++) {
       t.same(errorLines(servers.processes[at]), []);
       await untilThreeVoters(servers);
       await servers.lose(at);
@@ -182,14 +192,14 @@ t.test(
     await runOnce(addresses, 'migrated', ['REPLACE INTO checkpoints (rowid, n) VALUES (1, 1)']);
     await copies.dump(1);
     t.strictSame(await copies.compare(1), [1, 1, 1], `exact copies after ${copies.alters} alters`);
-    t.ok(readers[2].linesWithoutCursor > 10, 'large transactions came in several lines');
+    t.ok(readers[2].linesWithoutCursor > rows / 300, 'large transactions came in several lines');
     for (const server of servers.processes) t.same(errorLines(server), []);
   },
 );
 
 t.test(
   'the feed continues under a C leader, and after its snapshot',
-  { skip: cNodeMissing() ?? false },
+  { skip: nightlyOnly.skip || (cNodeMissing() ?? false) },
   async (t) => {
     const cluster = await MixedCluster.create(t, { firstPort: 22860, latencyMs: 200 });
     const [first, second] = [await cluster.add('dqlited'), await cluster.add('dqlited')];
