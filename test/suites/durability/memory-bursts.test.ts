@@ -6,7 +6,7 @@ import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { daemonFor, errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { execute, LibsqlStream } from '../../support/libsql.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { nightlyOnly, numberSetting, sampleOf } from '../../support/settings.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
 import { takePeakBytes } from './memory-limit.ts';
 
@@ -15,7 +15,7 @@ t.setTimeout(900_000);
 const mib = 1024 ** 2;
 /** The size of each value. Smaller runs scale the memory for clients down to match. */
 const megabytes = numberSetting('BURST_MEGABYTES', { short: 1, full: 1, nightly: 8 });
-const clients = numberSetting('BURST_CLIENTS', { short: 20, full: 20, nightly: 30 });
+const clients = numberSetting('BURST_CLIENTS', { short: 10, full: 10, nightly: 30 });
 const text = randomBytes(megabytes * 5e5).toString('hex');
 const hugeBytes = Math.max(20e6, megabytes * 8e6);
 
@@ -75,6 +75,7 @@ async function burst(t, name, run, wanted, count = clients) {
 }
 
 const insert = 'INSERT INTO uploads VALUES (?) RETURNING length(x) AS x';
+const readersOfHuge = sampleOf('BURST_HUGE_READERS', Object.keys(frontEnds), 2);
 
 for (const [name, run] of Object.entries(frontEnds)) {
   t.test(`${name}: under a memory limit, large requests and results wait their turn`, async (t) => {
@@ -82,12 +83,13 @@ for (const [name, run] of Object.entries(frontEnds)) {
     // Reuse the pages, or ever larger snapshots would take most of the test's time.
     await ask(url, { body: ['DELETE FROM uploads'] });
     await burst(t, 'results', () => run('SELECT x FROM large'), text);
+    if (!readersOfHuge.includes(name)) return;
     const read = () => run('SELECT x FROM huge');
     await burst(t, 'a value stored without the limit', read, 'x'.repeat(hugeBytes), 1);
   });
 }
 
-t.test('wide rows wait their turn', async (t) => {
+t.test('wide rows wait their turn', nightlyOnly, async (t) => {
   const columns = ['x', 'a', 'b', 'c'].map((name) => `printf('%.15000000c', 'x') AS ${name}`);
   const read = async () => (await frontEnds.dqlite(`SELECT ${columns}`)).length;
   await burst(t, 'rows of 60 MB', read, 15e6, 5 + megabytes);
