@@ -15,6 +15,8 @@ import { codeBlocksOf, root } from './page.ts';
 t.setTimeout(600_000);
 
 const packages = nodePackages(join(root, 'test/suites/interop/http'));
+// biome-ignore lint/style/noProcessEnv: only the download needs it, and it slows every start of Node.js
+delete process.env.NODE_EXTRA_CA_CERTS;
 
 t.test(
   'docs/guides/tenants.md works as written',
