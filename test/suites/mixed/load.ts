@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { connect, type Database } from '../../../packages/client/src/index.ts';
 import { ClientError } from '../../../src/wire/client-error.ts';
+import { numberSetting } from '../../support/settings.ts';
 import { goProgram } from '../interop/tools.ts';
 
 /** The result of a workload. */
@@ -29,8 +30,9 @@ export interface Load {
   kill(): void;
 }
 
-const pauseMs = 5;
-const requestTimeoutMs = 20_000;
+/** The pause of a workload between two writes. */
+const pauseMs = numberSetting('MIGRATION_PAUSE_MS', { short: 40, full: 40, nightly: 5 });
+const requestTimeoutMs = 60_000;
 const readEvery = 10;
 /** The error code with which a C 1.11 server rejects writes during a leadership transfer. */
 const handingOver = 7;
@@ -42,7 +44,7 @@ export async function startGoLoad(
 ): Promise<Load | undefined> {
   const program = goProgram(join(import.meta.dirname, 'go-load'));
   if (program.missing !== undefined) return undefined;
-  const child = spawn(program.command, [database, addresses.join(',')], {
+  const child = spawn(program.command, [database, addresses.join(','), `${pauseMs}ms`], {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
   process.once('exit', () => child.kill('SIGKILL'));

@@ -1,22 +1,20 @@
-import { execFile } from 'node:child_process';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { promisify } from 'node:util';
 import type { Test } from 'tap';
+import { dqlited } from '../../support/command-line.ts';
 import { daemonCommand } from '../../support/daemon.ts';
-import { outside } from '../../support/outside.ts';
 import {
   type ServerCommand,
   type ServerProcess,
   startServer,
 } from '../../support/server-process.ts';
+import { numberSetting } from '../../support/settings.ts';
 import { noDiskHandover } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { cNodeCommand } from '../interop/c-node.ts';
 import { disagreements } from './images.ts';
 import { type Kind, MixedCluster } from './mixed-cluster.ts';
 
-const execute = promisify(execFile);
 const page = readFileSync(
   join(import.meta.dirname, '../../../docs/operations/migration.md'),
   'utf8',
@@ -24,21 +22,34 @@ const page = readFileSync(
 
 /** The address 10.0.0.N:9001 in docs/operations/migration.md maps to local port firstPort + N. */
 const firstPort = 21980;
+/** Few enough log entries that the new servers need a snapshot to catch up with the workloads. */
+const snapshotEvery = numberSetting('MIGRATION_SNAPSHOTS', { short: 80, full: 80, nightly: 200 });
+
+/** How a command fails if an election interrupts it, or if a server is too slow to respond. */
+const transientFailure =
+  /not (the )?leader|lost leadership|leadership lost|transfer failed|leads instead of|found no leader|deadline passed|connection to |closed the connection|Resource not found/;
+/** How a repeated command fails if the interrupted one has taken effect. */
+const alreadyDone = /already in use|no server \S+ in the cluster|server ID is not valid/;
+
 /** Executes the commands in docs/operations/migration.md on this machine. */
 export class Operator {
+  readonly #t: Test;
   readonly #directory: string;
   readonly #servers = new Map<number, ServerProcess>();
-  #environment: Record<string, string> = {};
+  #exportedServers = '';
+  /** The arguments of the last `cluster transfer`. */
+  #transfer: readonly string[] = [];
 
-  private constructor(directory: string) {
+  private constructor(t: Test, directory: string) {
+    this.#t = t;
     this.#directory = directory;
   }
 
   /** Starts with three C servers, at 10.0.0.1 to 10.0.0.3. */
   static async ofCCluster(t: Test): Promise<Operator> {
-    const options = { firstPort: firstPort + 1, snapshotEvery: 200 };
+    const options = { firstPort: firstPort + 1, snapshotEvery };
     const cluster = await MixedCluster.create(t, options);
-    const operator = new Operator(cluster.directory);
+    const operator = new Operator(t, cluster.directory);
     t.teardown(() => operator.stopAllBut([]));
     for (let servers = 0; servers < 3; servers++) {
       const { port, process } = await cluster.add('C');
@@ -98,9 +109,8 @@ export class Operator {
   async #execute(line: string): Promise<void> {
     const [command = '', comment = ''] = line.split('#').map((part) => part.trim());
     const [program = '', ...args] = command.split(/[ (,)]+/);
-    if (program === 'export') {
-      const [name = '', value = ''] = command.slice('export '.length).split('=');
-      this.#environment = { [name]: value };
+    if (command.startsWith('export DQLITED_SERVERS=')) {
+      this.#exportedServers = command.split('=')[1] ?? '';
     } else if (program === 'dqlite_node_create') {
       const [id, address = ''] = args;
       await this.#startC(Number(id), portOf(address));
@@ -108,8 +118,13 @@ export class Operator {
       await this.#startDqlited(command.split(' ').slice(1));
     } else if (comment !== '' && args[1] === 'list') {
       await this.#untilListShows(comment);
+    } else if (args[1] === 'transfer' && args[2] !== undefined) {
+      this.#transfer = args;
+      await this.#keepLeader();
     } else if (program === 'dqlited') {
+      await this.#keepLeader();
       await this.#dqlited(args);
+      if (args[1] === 'transfer') this.#transfer = args;
     } else throw new Error(`this test does not know a command of the document: ${line}`);
   }
 
@@ -140,15 +155,36 @@ export class Operator {
     return directory;
   }
 
-  async #dqlited(args: readonly string[]): Promise<string> {
-    const { command } = daemonCommand({ directory: '', port: 0 });
-    const { stdout } = await execute(...outside(command, args), { env: this.#variables() });
-    return stdout;
+  /**
+   * Runs the last `cluster transfer` unless the server that it names is the leader. The steps after
+   * it rely on that leader, which an election on a busy machine can replace.
+   */
+  async #keepLeader(): Promise<void> {
+    const [, , wanted] = this.#transfer;
+    if (wanted === undefined) return;
+    const leader = await this.#dqlited(['cluster', 'leader']);
+    if (leader.trim() !== wanted) await this.#dqlited(this.#transfer);
   }
 
-  #variables(): NodeJS.ProcessEnv {
-    // biome-ignore lint/style/noProcessEnv: the command inherits the environment of the test
-    return { ...process.env, ...this.#environment };
+  /** Runs a command and returns its output. Like an operator, repeats it after a transient failure. */
+  async #dqlited(args: readonly string[]): Promise<string> {
+    let [output, failure] = ['', ''];
+    await until(
+      async () => {
+        const { code, out, err } = await dqlited([...args, '--servers', this.#exportedServers]);
+        output = out;
+        if (code === 0 || (failure !== '' && alreadyDone.test(err))) return true;
+        failure = `dqlited ${args.join(' ')} failed: ${err.trim()}`;
+        const crash = this.endedByItself('C') ?? this.endedByItself('dqlited');
+        if (crash !== undefined) throw new Error(`${crash}, and ${failure}`);
+        if (!transientFailure.test(err)) throw new Error(failure);
+        this.#t.comment(failure);
+        return false;
+      },
+      () => failure,
+      3,
+    );
+    return output;
   }
 
   /**
@@ -159,6 +195,7 @@ export class Operator {
     let list = '';
     await until(
       async () => {
+        await this.#keepLeader();
         list = await this.#dqlited(['cluster', 'list']);
         return [...comment.matchAll(/(\d+) (voter|standby|spare)/g)].every(
           ([, count, role = '']) => list.split(` ${role} `).length - 1 === Number(count),

@@ -1,4 +1,4 @@
-// A load that uses go-dqlite: load DATABASE ADDRESS[,ADDRESS...]
+// A load that uses go-dqlite: load DATABASE ADDRESS[,ADDRESS...] PAUSE
 // It writes one row after the other and reads them back, until its standard input ends. It prints "ready" when it begins,
 // "wrote" after each write, and its report as one line of JSON at the end.
 package main
@@ -31,6 +31,8 @@ type report struct {
 
 func main() {
 	database, addresses := os.Args[1], strings.Split(os.Args[2], ",")
+	pause, err := time.ParseDuration(os.Args[3])
+	must(err)
 	store := client.NewInmemNodeStore()
 	nodes := make([]client.NodeInfo, len(addresses))
 	for i, address := range addresses {
@@ -58,7 +60,7 @@ func main() {
 		if n%10 == 0 {
 			read(db, &result)
 		}
-		time.Sleep(5 * time.Millisecond)
+		time.Sleep(pause)
 	}
 	read(db, &result)
 	must(json.NewEncoder(os.Stdout).Encode(result))
