@@ -5,13 +5,15 @@ import { allWell } from '../../support/acknowledgements.ts';
 import { daemonCommand, daemonFor } from '../../support/daemon.ts';
 import { GoLoad, goLoadMissing } from '../../support/go-load.ts';
 import { loseMajority } from '../../support/lose-majority.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, sampleOf } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
 const rounds = numberSetting('GO_FAULTS', { short: 1, full: 1, nightly: 50 });
-const clients = 8;
+const clients = numberSetting('GO_CLIENTS', { short: 2, full: 2, nightly: 8 });
+/** Enough writes that the clients use each way to write after a fault. */
+const writes = 16;
 const options = { skip: goLoadMissing ?? false, timeout: 300_000 + rounds * 60_000 };
 t.setTimeout(2 * options.timeout);
 
@@ -26,7 +28,6 @@ interface Fault {
 }
 
 const faults: Record<string, Fault> = {
-  'lost majority': { write: 'long script', disturb: loseMajority, error: inDoubt },
   transfer: {
     write: 'long script',
     async disturb(cluster) {
@@ -36,6 +37,9 @@ const faults: Record<string, Fault> = {
     },
     error: inDoubt,
   },
+  'failed COMMIT': { write: 'failed COMMIT', error: /FOREIGN KEY/ },
+  'lost majority': { write: 'long script', disturb: loseMajority, error: inDoubt },
+  'failed script': { write: 'failed script', error: /UNIQUE/ },
   'graceful stop': {
     write: 'long script',
     async disturb(cluster) {
@@ -46,8 +50,6 @@ const faults: Record<string, Fault> = {
     },
     error: inDoubt,
   },
-  'failed COMMIT': { write: 'failed COMMIT', error: /FOREIGN KEY/ },
-  'failed script': { write: 'failed script', error: /UNIQUE/ },
 };
 
 async function startLoad(t: Test, servers: readonly string[], version: number, table: string) {
@@ -78,7 +80,7 @@ async function checkFault(t: Test, cluster: TestCluster, name: string): Promise<
     await more(2);
     await disturb?.(cluster);
     await Promise.all(writing);
-    await more(2 * clients);
+    await more(writes);
   }
   await Promise.all(loads.map((load) => load.stop()));
   for (const [at, load] of loads.entries()) {
@@ -89,7 +91,13 @@ async function checkFault(t: Test, cluster: TestCluster, name: string): Promise<
   }
 }
 
-for (const route of ['to the leader', 'through relays']) {
+// The routes take the faults in opposite orders, so that their samples together include every fault.
+const routes = {
+  'to the leader': Object.keys(faults),
+  'through relays': Object.keys(faults).reverse(),
+};
+
+for (const [route, names] of Object.entries(routes)) {
   t.test(`go-dqlite neither loses nor repeats a write ${route}`, options, async (t) => {
     const cluster = await TestCluster.empty(t);
     if (route === 'through relays') {
@@ -101,7 +109,7 @@ for (const route of ['to the leader', 'through relays']) {
         });
     }
     await cluster.populate(3);
-    for (const name of Object.keys(faults))
+    for (const name of sampleOf('GO_FAULT_KINDS', names, 3))
       await t.test(name, options, (t) => checkFault(t, cluster, name));
   });
 }

@@ -4,7 +4,7 @@ import { readdir } from 'node:fs/promises';
 import t, { type Test } from 'tap';
 import { inspectDataDirectory } from '../../../src/admin/offline/inspection.ts';
 import { errorLines } from '../../support/daemon.ts';
-import { sampleOf } from '../../support/settings.ts';
+import { nightlyOnly, numberSetting, sampleOf } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { Data } from './data.ts';
@@ -33,6 +33,8 @@ const portsPerLayout = 10;
  * that misses a burst needs a snapshot to catch up.
  */
 const burst = 100;
+/** The number of writes among which all servers are killed. */
+const killedWrites = numberSetting('MIXED_KILLED_WRITES', { short: 60, full: 60, nightly: 300 });
 
 for (const [i, layout] of sampleOf('MIXED_LAYOUTS', [...layouts.entries()], 1)) {
   const skip = cNodeMissing() ?? false;
@@ -41,8 +43,8 @@ for (const [i, layout] of sampleOf('MIXED_LAYOUTS', [...layouts.entries()], 1)) 
       firstPort: firstPort + i * portsPerLayout,
     });
     const data = new Data(cluster);
-    for (const { name, run } of scenarios) {
-      await t.test(name, { timeout: 100_000 }, (t) => run(t, cluster, data, layout));
+    for (const { name, options, run } of scenarios) {
+      await t.test(name, { ...options, timeout: 100_000 }, (t) => run(t, cluster, data, layout));
       if (!t.passing()) break;
     }
   });
@@ -50,6 +52,7 @@ for (const [i, layout] of sampleOf('MIXED_LAYOUTS', [...layouts.entries()], 1)) 
 
 interface Scenario {
   readonly name: string;
+  readonly options?: typeof nightlyOnly;
   run(t: Test, cluster: MixedCluster, data: Data, layout: readonly Kind[]): Promise<void>;
 }
 
@@ -100,6 +103,7 @@ const scenarios: readonly Scenario[] = [
   },
   {
     name: 'a killed leader that missed more than the log holds catches up',
+    options: nightlyOnly,
     async run(t, cluster, data) {
       for (const victim of oneOfEachKind(cluster)) {
         await cluster.lead(victim);
@@ -130,6 +134,7 @@ const scenarios: readonly Scenario[] = [
   },
   {
     name: 'a leader of either kind adds, promotes, demotes and removes members',
+    options: nightlyOnly,
     async run(t, cluster, data) {
       for (const leader of oneOfEachKind(cluster)) {
         for (const kind of ['C', 'dqlited'] as const) {
@@ -150,7 +155,7 @@ const scenarios: readonly Scenario[] = [
   {
     name: 'a cluster whose servers are all killed during writes loses nothing',
     async run(t, cluster, data) {
-      const writing = data.insert(3 * burst).catch(() => {});
+      const writing = data.insert(killedWrites).catch(() => {});
       await data.progress();
       await Promise.all(cluster.members.map(({ process }) => process.kill()));
       for (const member of cluster.members) await cluster.restart(member);
@@ -160,6 +165,7 @@ const scenarios: readonly Scenario[] = [
   },
   {
     name: 'a cluster stops and starts again',
+    options: nightlyOnly,
     async run(t, cluster, data) {
       for (const member of cluster.members) t.equal(await member.process.stop(), 0, member.kind);
       for (const member of cluster.members) t.same(errorLines(member.process), []);

@@ -11,7 +11,7 @@ import { dqlited } from '../../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { isFree } from '../../support/ports.ts';
 import { releases } from '../../support/releases.ts';
-import { ciOnly } from '../../support/settings.ts';
+import { nightlyOnly, sampleOf } from '../../support/settings.ts';
 import { steadyProgram } from '../../support/steady-clock.ts';
 import { until } from '../../support/until.ts';
 
@@ -19,13 +19,22 @@ t.setTimeout(600_000);
 
 const address = `127.0.0.1:${fixturePort}`;
 
-for (const { commit, directory } of releases()) {
-  for (const file of readdirSync(directory).filter((name) => name.endsWith('.tar.gz'))) {
-    t.test(`${file} of ${commit} opens whole`, (t) => opensWhole(t, join(directory, file)));
-  }
+const fixtures = releases().flatMap(({ commit, directory }, at) => {
+  const files = readdirSync(directory).filter((name) => name.endsWith('.tar.gz'));
+  return files.map((file, i) => ({ commit, directory, file, isTurn: i === at % files.length }));
+});
+/** One fixture of each release, with the kinds in rotation, and the newest of each kind left over. */
+const telling = fixtures.filter(({ isTurn }) => isTurn);
+for (const fixture of fixtures.toReversed()) {
+  if (!telling.some(({ file }) => file === fixture.file)) telling.push(fixture);
 }
 
-t.test('this version can record fixtures that open whole', ciOnly, async (t) => {
+const ordered = [...new Set([...telling, ...fixtures])];
+for (const { commit, directory, file } of sampleOf('STORED_FIXTURES', ordered, telling.length)) {
+  t.test(`${file} of ${commit} opens whole`, (t) => opensWhole(t, join(directory, file)));
+}
+
+t.test('this version can record fixtures that open whole', nightlyOnly, async (t) => {
   const directory = await temporaryDirectory(t);
   await recordStoredData(steadyProgram, directory, ['data-checkpoint', 'archive-encrypted']);
   t.equal(readdirSync(directory).length, 2);
