@@ -13,6 +13,7 @@ import { daemonFor, program, startDaemon, temporaryDirectory } from '../support/
 import { InjectedDaemon, noStrace } from '../support/injected-daemon.ts';
 import { repeatStatements } from '../support/repeat-statements.ts';
 import { lastingPort } from '../support/server-process.ts';
+import { nightlyOnly } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { TokenSigner } from '../support/tokens.ts';
 import { until } from '../support/until.ts';
@@ -48,6 +49,7 @@ const untilAdvised = (name: string) =>
   );
 const update = (client: number) => `UPDATE stock SET n = n + 1 WHERE id = ${client}`;
 const insert = 'INSERT INTO orders (n) VALUES (1)';
+const inBrowser = { skip: nightlyOnly.skip || (browserProgram().missing ?? false) };
 
 t.test('the advice about the write lock ends when its commands have been run', async (t) => {
   const name = "-bob's shop";
@@ -62,7 +64,7 @@ t.test('the advice about the write lock ends when its commands have been run', a
   t.same((await status()).conditions, [], 'no server is unhealthy');
   t.equal((await ask(`http://${leader.address}/readyz`)).status, 200);
 
-  await t.test('the console shows it', { skip: browserProgram().missing ?? false }, async (t) => {
+  await t.test('the console shows it', inBrowser, async (t) => {
     const browser = await browserFor(t);
     const page = await browser.newPage();
     page.setDefaultTimeout(90_000);
@@ -87,7 +89,7 @@ t.test('the advice about the write lock ends when its commands have been run', a
   t.same(commandsIn((await dqlited(['statements', ...remote])).out), []);
 });
 
-t.test('only the settings that would help are suggested', async (t) => {
+t.test('only the settings that would help are suggested', nightlyOnly, async (t) => {
   const workloads = {
     updates: [(client) => ['BEGIN IMMEDIATE', update(client), 'COMMIT'], ['transactions']],
     ownIds: [
@@ -115,7 +117,7 @@ t.test('only the settings that would help are suggested', async (t) => {
   );
 });
 
-t.test('a workload that the lock does not limit gets no advice', async (t) => {
+t.test('a workload that the lock does not limit gets no advice', nightlyOnly, async (t) => {
   const long = `${insert.replace('VALUES (1)', 'SELECT sum(value) FROM generate_series(1, 20000)')}`;
   const loads = {
     autocommit: await drive(t, 'autocommit', () => [insert]),
@@ -201,7 +203,7 @@ t.test('a healthy follower is ready', async (t) => {
 t.test('the lag of a dead leader is unknown', async (t) => {
   await cluster.untilApplied();
   await leader.process.kill();
-  t.match(await dqlited(['sql', 'alone', insert, ...remote]), { code: 0 });
+  t.match(await dqlited(['sql', 'tenant0', 'INSERT INTO t VALUES (1)', ...remote]), { code: 0 });
   const successor = await cluster.leader();
   const dead = (members) => members.find(({ address }) => address === leader.address);
   t.match((await dqlited(['status', ...local])).out, /NO ANSWER +- /);
@@ -212,23 +214,27 @@ t.test('the lag of a dead leader is unknown', async (t) => {
   t.same([dead(listed).lag ?? null, dead(listed).lastIndex ?? null], [null, null]);
 });
 
-t.test('`cluster add` succeeds although the leader promotes the server itself', async (t) => {
-  const small = await TestCluster.of(t, 1);
-  const servers = ['--servers', small.addresses.join()];
-  for (const [id, role] of [
-    [2, 'standby'],
-    [3, 'voter'],
-  ]) {
-    const server = await startDaemon({
-      directory: await temporaryDirectory(t),
-      id,
-      flags: ['--no-bootstrap'],
-    });
-    t.teardown(() => server.kill());
-    t.match(await dqlited(['cluster', 'add', String(id), server.address, role, ...servers]), {
-      code: 0,
-      err: `is now a ${role}`,
-    });
-  }
-  await small.untilRoles({ voter: 3 });
-});
+t.test(
+  '`cluster add` succeeds although the leader promotes the server itself',
+  nightlyOnly,
+  async (t) => {
+    const small = await TestCluster.of(t, 1);
+    const servers = ['--servers', small.addresses.join()];
+    for (const [id, role] of [
+      [2, 'standby'],
+      [3, 'voter'],
+    ]) {
+      const server = await startDaemon({
+        directory: await temporaryDirectory(t),
+        id,
+        flags: ['--no-bootstrap'],
+      });
+      t.teardown(() => server.kill());
+      t.match(await dqlited(['cluster', 'add', String(id), server.address, role, ...servers]), {
+        code: 0,
+        err: `is now a ${role}`,
+      });
+    }
+    await small.untilRoles({ voter: 3 });
+  },
+);

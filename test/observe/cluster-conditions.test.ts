@@ -15,6 +15,7 @@ import { dqlited } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { followAdvice, runAsPrinted } from '../support/follow-advice.ts';
 import { replaceFile } from '../support/replace-file.ts';
+import { nightlyOnly } from '../support/settings.ts';
 import { fill, smallFileSystem } from '../support/small-file-system.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
@@ -93,36 +94,38 @@ t.test('members that differ, a lost voter, and a lost majority', async (t) => {
   t.equal(code, 0);
   t.match(JSON.parse(out).conditions, [{ name: 'no_leader', severity: 'critical' }]);
 
-  // These have begun to join, as servers do that come back before the leader is missed.
-  const joining = [second, third].map(({ directory, process }) => {
-    const place = { directory: `${directory}-new`, id: 'generated', port: process.port };
-    const { ready, server } = cluster.launch(place, ['--join', first.address]);
-    ready.catch(() => {});
-    return server;
-  });
-  await until(
-    async () =>
-      /have lost their data/.test(
-        clusterText(await askControl(first.directory, 'overview', 30_000)),
-      ),
-    () => 'the status says that the joining servers are empty',
-  );
-  await Promise.all(joining.map((server) => server.kill()));
+  await t.test('the lost voters come back empty', nightlyOnly, async () => {
+    // These have begun to join, as servers do that come back before the leader is missed.
+    const joining = [second, third].map(({ directory, process }) => {
+      const place = { directory: `${directory}-new`, id: 'generated', port: process.port };
+      const { ready, server } = cluster.launch(place, ['--join', first.address]);
+      ready.catch(() => {});
+      return server;
+    });
+    await until(
+      async () =>
+        /have lost their data/.test(
+          clusterText(await askControl(first.directory, 'overview', 30_000)),
+        ),
+      () => 'the status says that the joining servers are empty',
+    );
+    await Promise.all(joining.map((server) => server.kill()));
 
-  for (const { directory, id, process } of [second, third]) {
-    rmSync(directory, { recursive: true });
-    const place = { directory, id, port: process.port };
-    cluster.launch(place, ['--cluster', cluster.addresses.join()]).ready.catch(() => {});
-  }
-  await followAdvice('no_leader', 'recover', first, async (run) => {
-    const [example] = (await run()).match(/dqlited recover \/var\/lib\/dqlited$/m);
-    await first.process.kill();
-    await runAsPrinted(example.replace('/var/lib/dqlited', first.directory));
-    await cluster.start(first);
+    for (const { directory, id, process } of [second, third]) {
+      rmSync(directory, { recursive: true });
+      const place = { directory, id, port: process.port };
+      cluster.launch(place, ['--cluster', cluster.addresses.join()]).ready.catch(() => {});
+    }
+    await followAdvice('no_leader', 'recover', first, async (run) => {
+      const [example] = (await run()).match(/dqlited recover \/var\/lib\/dqlited$/m);
+      await first.process.kill();
+      await runAsPrinted(example.replace('/var/lib/dqlited', first.directory));
+      await cluster.start(first);
+    });
   });
 });
 
-t.test('old servers that come back after a recovery', async (t) => {
+t.test('old servers that come back after a recovery', nightlyOnly, async (t) => {
   const cluster = await TestCluster.of(t, 3);
   const [recovered, ...old] = cluster.nodes;
   await recovered.process.kill();
@@ -178,17 +181,21 @@ t.test('standalone servers that are later given the same list', async (t) => {
   }
 });
 
-t.test('a new server whose disk fills before it learns that it is a member', async (t) => {
-  const place = await smallFileSystem(t, 40);
-  if (place === undefined) return;
-  const cluster = await TestCluster.of(t, 1);
-  const url = `http://${cluster.addresses[0]}/app`;
-  const body = 'CREATE TABLE IF NOT EXISTS t (v); INSERT INTO t VALUES (randomblob(4000000))';
-  for (let i = 0; i < 14; i++) await fetch(url, { method: 'POST', body });
-  const joining = await cluster.add(2, [], join(place, 'data'));
-  const text = await shows(t, joining, ['disk_full', 'no_spare_voter']);
-  t.match(text, new RegExp(`^2 +${joining.address} `, 'm'));
-});
+t.test(
+  'a new server whose disk fills before it learns that it is a member',
+  nightlyOnly,
+  async (t) => {
+    const place = await smallFileSystem(t, 40);
+    if (place === undefined) return;
+    const cluster = await TestCluster.of(t, 1);
+    const url = `http://${cluster.addresses[0]}/app`;
+    const body = 'CREATE TABLE IF NOT EXISTS t (v); INSERT INTO t VALUES (randomblob(4000000))';
+    for (let i = 0; i < 14; i++) await fetch(url, { method: 'POST', body });
+    const joining = await cluster.add(2, [], join(place, 'data'));
+    const text = await shows(t, joining, ['disk_full', 'no_spare_voter']);
+    t.match(text, new RegExp(`^2 +${joining.address} `, 'm'));
+  },
+);
 
 t.test('a disk that fills up', async (t) => {
   const place = await smallFileSystem(t, 64);
@@ -275,16 +282,18 @@ t.test('certificates that expire, and an archive that fails', async (t) => {
   await followAdvice('ca_expiring', 'cert rotate', server, async (run) => {
     for (let i = 0; i < 3; i++) await runAndHandOut(run);
   });
-  await install(3650, 10);
-  setDays(20);
-  await followAdvice('certificate_expired', 'cert renew', server, runAndHandOut);
-  setDays(0);
-  await install(10, 825);
-  setDays(20);
-  // The command runs on the real date, so it needs a CA that has really expired.
-  storeAuthority(await createAuthority(0.5));
-  await followAdvice('ca_expired', 'cert rotate', server, runAndHandOut);
-  setDays(0);
+  await t.test('the advice also works after the expiry', nightlyOnly, async () => {
+    await install(3650, 10);
+    setDays(20);
+    await followAdvice('certificate_expired', 'cert renew', server, runAndHandOut);
+    setDays(0);
+    await install(10, 825);
+    setDays(20);
+    // The command runs on the real date, so it needs a CA that has really expired.
+    storeAuthority(await createAuthority(0.5));
+    await followAdvice('ca_expired', 'cert rotate', server, runAndHandOut);
+    setDays(0);
+  });
   await shows(t, server, []);
 
   await breakArchive(archive);
@@ -304,7 +313,7 @@ t.test('certificates that expire, and an archive that fails', async (t) => {
   });
 });
 
-t.test('a server that stays close to its memory limit', async (t) => {
+t.test('a server that stays close to its memory limit', nightlyOnly, async (t) => {
   const directory = join(await temporaryDirectory(t), 'data');
   const daemon = await startDaemon({
     directory,
