@@ -15,7 +15,7 @@ import { promisify } from 'node:util';
 import t from 'tap';
 import { connectCluster } from '../../../packages/client/src/index.ts';
 import { outside } from '../../support/outside.ts';
-import { numberSetting } from '../../support/settings.ts';
+import { numberSetting, sampleOf } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { goProgram, nodePackages } from './tools.ts';
 
@@ -23,7 +23,7 @@ import { goProgram, nodePackages } from './tools.ts';
 t.setTimeout(900_000);
 
 const limit = 3;
-const rounds = numberSetting('LIMIT_ROUNDS', { short: 4, full: 4, nightly: 100 });
+const rounds = numberSetting('LIMIT_ROUNDS', { short: 2, full: 2, nightly: 100 });
 
 const at = (path: string) => join(import.meta.dirname, path);
 const go = goProgram(at('go/limits'));
@@ -46,8 +46,10 @@ const leader = await servers.leader();
 const follower = servers.nodes.find((one) => one !== leader);
 
 let databases = 0;
-for (const [name, [tool, command, ...args]] of Object.entries(drivers)) {
-  for (const [role, { address }] of Object.entries({ leader, follower })) {
+for (const [i, [name, [tool, command, ...args]]] of Object.entries(drivers).entries()) {
+  // The order varies, so that a sample has both HTTP and a WebSocket in each role.
+  const roles = Object.entries(i % 3 === 1 ? { leader, follower } : { follower, leader });
+  for (const [role, { address }] of sampleOf('LIMIT_ROLES', roles, 1)) {
     const options = { skip: tool.missing ?? false };
     t.test(`${name} on the ${role} is refused only above the limit`, options, async (t) => {
       const database = `app${databases++}`;
