@@ -15,6 +15,7 @@ import t from 'tap';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
+import { nightlyOnly, sampleOf } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { goProgram, nodePackages, pythonProgram } from './tools.ts';
 
@@ -34,12 +35,12 @@ const node = (scheme) => [
 
 const drivers = {
   'go-dqlite': [go, go.command, 'dqlite'],
+  '@libsql/client over HTTP': [packages, ...node('http')],
+  'libsql for Go over a WebSocket': [go, go.command, 'ws'],
   'dqlite-dbapi': [python, python.command, at('transactions/driver.py'), 'dbapi'],
   SQLAlchemy: [python, python.command, at('transactions/driver.py'), 'sqlalchemy'],
   'libsql for Python': [pythonLibsql, pythonLibsql.command, at('transactions/driver.py'), 'libsql'],
   'libsql for Go over HTTP': [go, go.command, 'http'],
-  'libsql for Go over a WebSocket': [go, go.command, 'ws'],
-  '@libsql/client over HTTP': [packages, ...node('http')],
   '@libsql/client over a WebSocket': [packages, ...node('ws')],
 };
 
@@ -123,7 +124,8 @@ for (const [name, [tool, command, ...args]] of Object.entries(drivers)) {
   });
 }
 
-for (const [name, [tool, command, ...args]] of Object.entries(drivers)) {
+const suspended = sampleOf('SUSPENDED_DRIVERS', Object.entries(drivers), 3);
+for (const [name, [tool, command, ...args]] of suspended) {
   t.test(`${name} works again after a suspension`, { skip: tool.missing ?? false }, async (t) => {
     const database = `app${databases++}`;
     const other = await SqlConnection.open(daemon.port, database);
@@ -148,17 +150,17 @@ const endless = `cancel WITH RECURSIVE n(i) AS (VALUES (1) UNION ALL SELECT i + 
 /** The drivers that are missing here offer no way to give up on a request. */
 const waysToGiveUp = {
   'go-dqlite': [endless],
-  'dqlite-dbapi': [endless],
-  SQLAlchemy: [endless],
   'libsql for Go over HTTP': [endless, `drop ${takesLock}`],
   'libsql for Go over a WebSocket': [endless],
   '@libsql/client over HTTP': [endless, `drop ${takesLock}`],
+  'dqlite-dbapi': [endless],
+  SQLAlchemy: [endless],
 };
 
 // No timeout of this server releases the lock.
 const patient = await daemonFor(t, ['--idle-transaction-timeout', '0', '--statement-timeout', '0']);
 
-for (const [name, ways] of Object.entries(waysToGiveUp)) {
+for (const [name, ways] of sampleOf('IMPATIENT_DRIVERS', Object.entries(waysToGiveUp), 3)) {
   const [tool, command, ...args] = drivers[name];
   const options = { skip: tool.missing ?? false };
   t.test(`${name} releases the write lock when it gives up`, options, async (t) => {
@@ -178,7 +180,7 @@ for (const [name, ways] of Object.entries(waysToGiveUp)) {
 
 t.test(
   'SQLAlchemy releases the write lock after a query that times out',
-  { skip: python.missing ?? false },
+  { skip: nightlyOnly.skip || (python.missing ?? false) },
   async (t) => {
     const { address } = await daemonFor(t, ['--statement-timeout', '2s']);
     const args = [at('transactions/failed_read.py'), address];
