@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { allWell } from '../../support/acknowledgements.ts';
 import { LibsqlStream } from '../../support/libsql.ts';
+import { isNightly, nightlyOnly } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { nodePackages, prismaPackages } from './tools.ts';
 import { Workload } from './workload.ts';
@@ -35,7 +36,8 @@ const clients = {
 };
 
 const packages = nodePackages(join(import.meta.dirname, 'http'));
-const prisma = prismaPackages();
+// Prisma takes far longer to install than to test.
+const prisma = isNightly ? prismaPackages() : undefined;
 
 t.test(
   'clients of libSQL work with a cluster, and lose nothing when its leader dies',
@@ -45,11 +47,10 @@ t.test(
     const cluster = await TestCluster.of(t, 3);
     const leader = await cluster.leader();
     const url = `http://${cluster.nodes.find((node) => node !== leader)?.address}/app`;
-    const names = Object.keys(clients).filter((name) => name !== 'prisma' || !prisma.missing);
-    if (prisma.missing !== undefined) t.pass('Prisma', { skip: prisma.missing });
-    const prismaDirectory = prisma.missing === undefined ? prisma.command : '';
+    const names = Object.keys(clients).filter((name) => name !== 'prisma' || prisma?.command);
+    if (!names.includes('prisma')) t.pass('Prisma', { skip: nightlyOnly.skip || prisma.missing });
     const loads = names.map((name) => {
-      const directory = name === 'prisma' ? prismaDirectory : packages.command;
+      const directory = name === 'prisma' ? prisma.command : packages.command;
       const program = join(import.meta.dirname, 'http/workload.mjs');
       const load = new Workload([process.execPath, program, directory, name, `${url}/`]);
       t.teardown(() => load.kill());
@@ -58,6 +59,7 @@ t.test(
     for (const { name, load } of loads) {
       t.match(await load.seen, clients[name as keyof typeof clients], name);
     }
+    for (const { load } of loads) load.begin();
     await Promise.all(loads.map(({ load }) => load.more(10)));
     await leader.process.kill();
     await Promise.all(loads.map(({ load }) => load.next()));

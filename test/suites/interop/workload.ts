@@ -33,6 +33,11 @@ export class Workload extends Acknowledgements {
     });
   }
 
+  /** Starts the writes of http/workload.mjs, which would otherwise slow the start of other clients. */
+  begin(): void {
+    this.#child.stdin?.write('\n');
+  }
+
   async stop(): Promise<void> {
     this.#child.stdin?.end();
     await this.#ended;

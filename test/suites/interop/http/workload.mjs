@@ -1,10 +1,11 @@
 // Exercises a database through Prisma or one of the clients in package.json, following that
-// client's documentation. The script first prints the results of its feature checks. It then
-// inserts numbered rows until stdin closes, printing each outcome as {"value":7} or
+// client's documentation. The script first prints the results of its feature checks. From the first
+// input until stdin closes, it inserts numbered rows, printing each outcome as {"value":7} or
 // {"value":7,"error":"…"}.
 //
 // Usage: `node workload.mjs FOLDER CLIENT URL`, where FOLDER is the directory with the installed
 // packages.
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
@@ -178,9 +179,9 @@ let goesOn = true;
 process.stdin.on('end', () => {
   goesOn = false;
 });
-process.stdin.resume();
 const { insert, setUp } = await clients[name]();
 print(await setUp());
+await once(process.stdin, 'data');
 for (let value = 0; goesOn; value++) {
   try {
     await insert(value);
