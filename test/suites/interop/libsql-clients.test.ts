@@ -11,6 +11,7 @@ import type { TestCertificate } from '../../support/certificates.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
 import { lastingPort } from '../../support/ports.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { ask } from '../../support/web-client.ts';
 import { publicCluster } from './public-cluster.ts';
@@ -37,13 +38,13 @@ const node = [
 ];
 
 const clients: [name: string, line: string[], scheme: string][] = [
-  ['node', node, 'https'],
   ['node', node, 'wss'],
+  ['go', go, 'wss'],
   ['libsql', [...python, 'libsql'], 'https'],
   ['libsql-client', [...python, 'libsql-client'], 'https'],
-  ['libsql-client', [...python, 'libsql-client'], 'wss'],
+  ['node', node, 'https'],
   ['go', go, 'https'],
-  ['go', go, 'wss'],
+  ['libsql-client', [...python, 'libsql-client'], 'wss'],
 ];
 
 /**
@@ -112,8 +113,10 @@ t.test(
     t.match(await ask(file, upload), { status: 401 }, 'nginx does not cap imports');
 
     const trust = [`SSL_CERT_FILE=${web.files.ca}`, `NODE_EXTRA_CA_CERTS=${web.files.ca}`];
-    const loads = Object.entries(addresses).flatMap(([way, address]) =>
-      clients.map(([name, line, scheme]) => {
+    const ways = Object.entries(addresses);
+    // The order alternates, so that a sample has each library once, and each scheme on both ways.
+    const loads = sampleOf('TOKEN_CLIENTS', clients, 4).flatMap(([name, line, scheme], i) =>
+      sampleOf('TOKEN_WAYS', i % 2 === 0 ? ways : ways.toReversed(), 1).map(([way, address]) => {
         const database = `${name}-${scheme}-${way}`;
         const token = signer.token({ id: database });
         const load = new Workload([

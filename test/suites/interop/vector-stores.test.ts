@@ -8,15 +8,22 @@ import { promisify } from 'node:util';
 import t from 'tap';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
+import { numberSetting, sampleOf } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { nodePackages, shippedNode } from './tools.ts';
 
 // The first run installs the packages.
 t.setTimeout(900_000);
 
+/** Each library's field with the name of a row. */
+const nameFields = { langchain: 'pageContent', mastra: 'id' };
+const libraries = sampleOf('VECTOR_LIBRARIES', Object.entries(nameFields), 1);
+const servers = numberSetting('VECTOR_SERVERS', { short: 1, full: 1, nightly: 3 });
+
 const tools = {
-  langchain: nodePackages(join(import.meta.dirname, 'langchain')),
-  mastra: nodePackages(join(import.meta.dirname, 'mastra')),
+  ...Object.fromEntries(
+    libraries.map(([name]) => [name, nodePackages(join(import.meta.dirname, name))]),
+  ),
   // Mastra needs Node.js 22 or later.
   node: shippedNode(),
 };
@@ -24,12 +31,10 @@ const skip = Object.values(tools).find(({ missing }) => missing)?.missing ?? fal
 const noTelemetry = ['DO_NOT_TRACK=1', 'MASTRA_TELEMETRY_DISABLED=1', 'LANGSMITH_TRACING=false'];
 
 t.test('vector stores', { skip, timeout: 600_000 }, async (t) => {
-  const cluster = await TestCluster.of(t, 3);
-  const follower = cluster.nodes[(await cluster.leader()).id % 3];
-  for (const [library, nameField] of [
-    ['langchain', 'pageContent'],
-    ['mastra', 'id'],
-  ]) {
+  const cluster = await TestCluster.of(t, servers);
+  // This is a follower, if there is one.
+  const { address } = cluster.nodes[(await cluster.leader()).id % servers];
+  for (const [library, nameField] of libraries) {
     await t.test(library, { timeout: 300_000 }, async (t) => {
       const cwd = await temporaryDirectory(t);
       symlinkSync(join(tools[library].command, 'node_modules'), join(cwd, 'node_modules'));
@@ -41,7 +46,7 @@ t.test('vector stores', { skip, timeout: 600_000 }, async (t) => {
       const local = await run('file:local.db');
       const names = (found) => found.map((one) => one[nameField]);
       t.strictSame(names(local.nearest), ['east', 'north-east'], 'the job finds the nearest rows');
-      t.strictSame(await run(`http://${follower.address}/${library}/`), local);
+      t.strictSame(await run(`http://${address}/${library}/`), local);
     });
   }
 });
