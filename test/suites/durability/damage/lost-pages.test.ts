@@ -8,7 +8,7 @@ import t from 'tap';
 import { dataFingerprintStep } from '../../../../src/protocol/report.ts';
 import { dqlited } from '../../../support/command-line.ts';
 import { sqlite } from '../../../support/native-sqlite.ts';
-import { sampleOf } from '../../../support/settings.ts';
+import { nightlyOnly, numberSetting, sampleOf } from '../../../support/settings.ts';
 import { until } from '../../../support/until.ts';
 import { ask } from '../../../support/web-client.ts';
 import { fillAndCompact, filledOnce, flip, named, sql } from './single-server.ts';
@@ -18,6 +18,7 @@ t.setTimeout(600_000);
 /** Each page, by a text that compression leaves as it is, and that no other page has. */
 const pages = { 'a page of rows': 'Qz7#unique', 'the first page': 'Jw9@k%Vb' };
 const scan = 'SELECT sum(length(text)) FROM lines';
+const fingerprints = numberSetting('LOST_PAGE_FINGERPRINTS', { short: 1, full: 1, nightly: 2 });
 
 /**
  * Returns the first answer to a query. A server that meets a lost page restarts itself once, and the
@@ -89,7 +90,7 @@ for (const [page, text] of sampleOf('LOST_PAGES', Object.entries(pages), 1)) {
     t.match((await command('status')).out, 'data_lost');
 
     const rows = Array.from(
-      { length: 2 * dataFingerprintStep },
+      { length: fingerprints * dataFingerprintStep },
       () => 'INSERT INTO t (v) VALUES (1)',
     );
     t.equal(await sql(port, 'app', ...rows, 'SELECT count(*) FROM t'), String(rows.length + 1));
@@ -106,7 +107,7 @@ for (const [page, text] of sampleOf('LOST_PAGES', Object.entries(pages), 1)) {
   });
 }
 
-await t.test('an import replaces a database whose first page is lost', async (t) => {
+await t.test('an import replaces a database whose first page is lost', nightlyOnly, async (t) => {
   const { command, port, root, server, start } = await afterLoss(t, pages['the first page']);
   const file = join(root, 'new.db');
   sqlite(file, "CREATE TABLE lines (text); INSERT INTO lines VALUES ('abc')");

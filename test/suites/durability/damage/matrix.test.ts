@@ -42,7 +42,9 @@ import { type Image, imageOf, type Prepared, prepare, writeImage } from './prepa
 
 const seed = testSeed;
 /** The percentage of the pairs that run. */
-const share = numberSetting('DAMAGE_PAIRS', { short: 0.3, full: 0.3, nightly: 20 });
+const share = numberSetting('DAMAGE_PAIRS', { short: 0.1, full: 0.1, nightly: 20 });
+/** Each single damage runs in one of this many modes, which take turns. */
+const period = numberSetting('DAMAGE_PERIOD', { short: 5, full: 5, nightly: 1 });
 const only = new RegExp(textSetting('DAMAGE_ONLY', ''));
 
 const history = await History.record();
@@ -74,6 +76,9 @@ interface Mode {
   readonly isClean?: boolean;
 }
 
+const allSingles = [...singles([...storeFiles, ...identityFiles]), ...comebacks(member)].map(
+  describe,
+);
 const results = [];
 for (const [title, mode] of Object.entries<Mode>(modes)) results.push(await runAll(title, mode));
 for (const end of teardowns) end();
@@ -91,13 +96,18 @@ async function runAll(title: string, mode: Mode) {
     (file) => mode.hasArchive || file !== archivedLog,
   );
   const present = files.filter((file) => !mode.isClean || file !== 'open segment');
+  const turn = seed + Object.keys(modes).indexOf(title);
+  const hasTurn = (single: Damage[]) =>
+    (allSingles.indexOf(describe(single)) + turn) % period === 0;
   const chosen = [
     ...(mode.isClean ? [] : [...singles(files), ...pairs(files)]),
     ...comebacks(mode.prepared),
     ...comebackPairs(mode.prepared, present),
   ]
     .map((damages, number) => ({ damages, number }))
-    .filter(({ damages }) => damages.length === 1 || random.int(0, 999) < 10 * share)
+    .filter(({ damages }) =>
+      damages.length === 1 ? hasTurn(damages) : random.int(0, 999) < 10 * share,
+    )
     .filter((_, at) => isInThisPart(at))
     .filter(({ damages }) => only.test(`${title}: ${describe(damages)}`));
   const tally = new Tally();

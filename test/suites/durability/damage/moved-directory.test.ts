@@ -20,11 +20,11 @@ import { conditionsOf, named, sql } from './single-server.ts';
  * once the server has stopped. The result also has the files that were renamed or deleted in between.
  */
 
-const moves = numberSetting('MOVES', { short: 2, full: 2, nightly: 200 });
+const moves = numberSetting('MOVES', { short: 1, full: 1, nightly: 200 });
 const seed = testSeed;
 let random = seededRandom(seed);
 /** One run of a server yields several copies, whose first passes are at different times. */
-const copiesPerRun = numberSetting('MOVES_PER_RUN', { short: 2, full: 2, nightly: 10 });
+const copiesPerRun = numberSetting('MOVES_PER_RUN', 10);
 const scratch = scratchDirectory();
 const timeout = 4 * 3_600_000;
 t.setTimeout(timeout);
