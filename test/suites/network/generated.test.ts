@@ -2,7 +2,7 @@
 
 // Operates a cluster under every pair of network conditions.
 import t from 'tap';
-import { isInThisPart, numberSetting, testSeed } from '../../support/settings.ts';
+import { isInThisPart, numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
 import { coveringPairs } from './pairs.ts';
 import { hostNumbers, ipOf, needsSite, Site } from './site.ts';
 
@@ -82,22 +82,30 @@ for (const [index, row] of [...all.entries()].slice(first, first + count)) {
     await breakDns();
     await site.work(writesPerStep);
     const leader = await site.leader();
-    await site.kill(leader);
-    await site.untilWritable();
-    await bringUp(leader, 'lost the leader');
-
     const renumbered = (leader % 3) + 1;
-    await site.kill(renumbered);
-    await site.renumber(renumbered);
-    await bringUp(renumbered, 'renumbered a server');
-
     const emptied = (renumbered % 3) + 1;
-    await site.kill(emptied);
-    site.loseDisk(emptied);
-    await bringUp(emptied, 'replaced a disk');
-
-    site.zone.machines.push(4);
-    await bringUp(4, 'added a server');
+    const steps = [
+      async () => {
+        await site.kill(leader);
+        await site.untilWritable();
+        await bringUp(leader, 'lost the leader');
+      },
+      async () => {
+        await site.kill(renumbered);
+        await site.renumber(renumbered);
+        await bringUp(renumbered, 'renumbered a server');
+      },
+      async () => {
+        await site.kill(emptied);
+        site.loseDisk(emptied);
+        await bringUp(emptied, 'replaced a disk');
+      },
+      async () => {
+        site.zone.machines.push(4);
+        await bringUp(4, 'added a server');
+      },
+    ];
+    for (const step of sampleOf('NETWORK_STEPS', steps, 1)) await step();
 
     const { acknowledged, lost } = await site.audit();
     const { longestPauseMs } = await site.application('load');

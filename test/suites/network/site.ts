@@ -7,9 +7,11 @@ import { type ChildProcess, execFile, type StdioOptions, spawn } from 'node:chil
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { directoryUntilExit, program } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 
@@ -28,6 +30,9 @@ export const needsSite = {
   ),
   timeout: 600_000,
 };
+
+/** Like `needsSite`, for a test that only the nightly run includes. */
+export const nightlySite = { ...needsSite, skip: nightlyOnly.skip || needsSite.skip };
 
 /** The last parts of special addresses. The resolver sorts those from 240 up first. */
 export const hostNumbers = { firstNameServer: 53, secondNameServer: 54, refuses: 241, silent: 242 };
@@ -169,7 +174,7 @@ export class Site {
   async startLoad(): Promise<void> {
     const create = 'CREATE TABLE IF NOT EXISTS t (id INTEGER PRIMARY KEY)';
     await this.untilStarted();
-    await this.until('a table', async () => (await this.#request(1, '/app', create)).ok);
+    await this.#poll('a table', async () => (await this.#request(1, '/app', create)).ok);
     await this.application('startLoad', this.list);
   }
 
@@ -220,7 +225,7 @@ export class Site {
 
   async leader(): Promise<number> {
     let leader: number | undefined;
-    await this.until('a leader', async () => {
+    await this.#poll('a leader', async () => {
       for (const n of this.running) {
         if (/^dqlited_raft_is_leader 1/m.test((await this.#request(n, '/metrics')).body))
           leader = n;
@@ -239,7 +244,7 @@ export class Site {
   /** Waits until the cluster can lose a voter, which takes every server reaching the voters. */
   async untilRedundant(): Promise<void> {
     for (const n of this.running) {
-      await this.until(`db${n} to reach three working voters`, async () => {
+      await this.#poll(`db${n} to reach three working voters`, async () => {
         const { ok, body } = await this.#request(n, '/api/overview');
         return ok && JSON.parse(body).survives > 0;
       });
@@ -250,7 +255,7 @@ export class Site {
   async untilWritable(servers = this.running): Promise<void> {
     const { writes } = await this.application('load');
     for (const n of this.running) {
-      await this.until(`a write through db${n}`, async () => {
+      await this.#poll(`a write through db${n}`, async () => {
         if (!servers.includes(n) && !(await this.#request(n, '/readyz')).ok) return true;
         const id = --this.#lastId;
         const { ok } = await this.#request(n, '/app', `INSERT INTO t VALUES (${id})`);
@@ -276,6 +281,11 @@ export class Site {
       },
       () => `${what}\n${logs()}`,
     );
+  }
+
+  /** Like `until`, but slower, because each request of `condition` starts a process. */
+  #poll(what: string, condition: () => Promise<boolean>): Promise<void> {
+    return this.until(what, async () => (await condition()) || pause(250, false));
   }
 
   #untilWrites(count: number): Promise<void> {
