@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { builtDqlited } from '../../support/built-program.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
+import { nightlyOnly, sampleOf } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { takePeakBytes } from '../durability/memory-limit.ts';
 import { long, sessionOn } from './sessions.ts';
@@ -38,7 +39,7 @@ const unruly = await fileWith(
   };`,
 );
 
-for (const threads of ['2', '0']) {
+for (const threads of sampleOf('MODULE_THREADS', ['2', '0'], 1)) {
   t.test(`a module fails only its own statements (--sql-threads ${threads})`, async (t) => {
     const flags = ['--extension', unruly, '--statement-timeout', '2s', '--sql-threads', threads];
     const daemon = await daemonFor(t, flags);
@@ -114,7 +115,8 @@ const quickFailures = {
 } as const;
 
 // A module that loops has its own server, because it would delay each thread that the others end.
-for (const failures of [quickFailures, { loops: [hang, 'upper', /has not loaded within/] }]) {
+const loops = [hang, 'upper', /has not loaded within/];
+for (const failures of sampleOf('LOAD_FAILURES', [quickFailures, { loops }], 1)) {
   const kinds = Object.keys(failures).join(', ');
   t.test(`a module fails its statements if, on a later thread, it ${kinds}`, async (t) => {
     const flag = join(directory, `${kinds}.flag`);
@@ -131,7 +133,8 @@ for (const failures of [quickFailures, { loops: [hang, 'upper', /has not loaded 
     t.equal(await a.ask(long), '500000');
     t.equal(await a.ask('SELECT one(0)'), '1');
     const start = ['start', '--data-dir', join(directory, 'unused'), '--address', '127.0.0.1:1'];
-    for (const [name, [, replaced, reason]] of Object.entries(failures)) {
+    const asked = sampleOf('FAILED_MODULES', Object.entries(failures), 2);
+    for (const [name, [, replaced, reason]] of asked) {
       const { message } = await a.ask(`SELECT ${replaced}('a')`).catch((error) => error);
       t.match(message, `the extension ${name}.mjs cannot be loaded`);
       t.match(message, reason);
@@ -142,75 +145,85 @@ for (const failures of [quickFailures, { loops: [hang, 'upper', /has not loaded 
   });
 }
 
-t.test('threads run the modules of the start after the kubelet has replaced them', async (t) => {
-  const mount = join(directory, 'mount');
-  const update = async (version: string): Promise<void> => {
-    await mkdir(join(mount, version), { recursive: true });
-    const files = {
-      'app.mjs': `import { readFileSync } from 'node:fs';
+for (const kind of sampleOf('COMMON_MODULES', ['import', 'entry'], 1)) {
+  t.test(`when files change after the start, such as a CommonJS ${kind}`, async (t) => {
+    const mount = join(directory, kind);
+    const update = async (version: string): Promise<void> => {
+      await mkdir(join(mount, version), { recursive: true });
+      const files = {
+        'app.mjs': `import { readFileSync } from 'node:fs';
         import { imported } from './part.mjs';
         const data = readFileSync(new URL('./data.txt', import.meta.url), 'utf8');
         export default (sqlite) => sqlite.function('seen', () => ['${version}', imported, data].join());`,
-      'part.mjs': `export const imported = '${version}';`,
-      'data.txt': version,
+        'part.mjs': `export const imported = '${version}';`,
+        'data.txt': version,
+      };
+      for (const [name, text] of Object.entries(files))
+        await fileWith(`${kind}/${version}/${name}`, text);
+      await symlink(version, join(mount, 'next'));
+      await rename(join(mount, 'next'), join(mount, 'current'));
     };
-    for (const [name, text] of Object.entries(files))
-      await fileWith(`mount/${version}/${name}`, text);
-    await symlink(version, join(mount, 'next'));
-    await rename(join(mount, 'next'), join(mount, 'current'));
-  };
-  await update('first');
-  for (const name of ['app.mjs', 'part.mjs', 'data.txt']) {
-    await symlink(`current/${name}`, join(mount, name));
-  }
-  const daemon = await daemonFor(t, ['--extension', join(mount, 'app.mjs')]);
-  await update('second');
-  await rm(join(mount, 'first'), { recursive: true });
-  t.equal(await (await sessionOn(t, daemon)).ask('SELECT seen()'), 'first,first,first');
-});
+    await update('first');
+    for (const name of ['app.mjs', 'part.mjs', 'data.txt']) {
+      await symlink(`current/${name}`, join(mount, name));
+    }
 
-for (const [entry, source] of [
-  ['common.cjs', "module.exports = (sqlite) => sqlite.function('seen', () => 'first');"],
-  [
-    'importing.mjs',
-    `import outer from './outer.cjs';
-    export default (sqlite) => sqlite.function('seen', () => outer);`,
-  ],
-]) {
-  t.test(`no thread runs a changed CommonJS file of ${entry}`, async (t) => {
-    await fileWith('outer.cjs', "module.exports = require('./inner.cjs');");
-    await fileWith('inner.cjs', "module.exports = 'first';");
-    const flags = ['--extension', await fileWith(entry, source)];
-    const [before, after] = [await daemonFor(t, flags), await daemonFor(t, flags)];
-    t.equal(await (await sessionOn(t, before)).ask('SELECT seen()'), 'first');
-    await fileWith(entry, source.replace('first', 'second'));
-    await fileWith('inner.cjs', "module.exports = 'second';");
-    // A thread that started in time has the first version.
-    const seen = await (await sessionOn(t, after)).ask('SELECT seen()').catch(String);
-    t.match(seen, /^first$|\.cjs has changed/);
+    /** Writes a CommonJS module, or a module that imports CommonJS files. */
+    const commonModule = async (name: string, version: string): Promise<string> => {
+      await fileWith(`${name}-outer.cjs`, `module.exports = require('./${name}-inner.cjs');`);
+      await fileWith(`${name}-inner.cjs`, `module.exports = '${version}';`);
+      const defining = (value: string) => `(sqlite) => sqlite.function('${name}', () => ${value});`;
+      if (kind === 'entry')
+        return fileWith(`${name}.cjs`, `module.exports = ${defining(`'${version}'`)}`);
+      const imported = `import outer from './${name}-outer.cjs';`;
+      return fileWith(`${name}.mjs`, `${imported} export default ${defining('outer')}`);
+    };
+
+    const data = JSON.stringify(await fileWith('words.txt', 'first'));
+    const reading = (name: string, expression: string) =>
+      fileWith(
+        `${name}.mjs`,
+        `import { createReadStream, promises } from 'node:fs';
+      const text = String(await ${expression});
+      export default (sqlite) => sqlite.function('${name}', () => text);`,
+      );
+
+    const modules = [
+      join(mount, 'app.mjs'),
+      await reading('whole', `promises.readFile(${data})`),
+      await reading('streamed', `createReadStream(${data}).toArray()`),
+      await commonModule('kept', 'first'),
+      // A changed CommonJS file also fails the modules that follow.
+      await commonModule('changed', 'first'),
+    ];
+    const daemon = await daemonFor(
+      t,
+      modules.flatMap((path) => ['--extension', path]),
+    );
+    await update('second');
+    await rm(join(mount, 'first'), { recursive: true });
+    await commonModule('changed', 'second');
+    await fileWith('words.txt', 'second');
+    const a = await sessionOn(t, daemon);
+
+    await t.test('threads run the first modules after the kubelet has replaced them', async (t) => {
+      t.equal(await a.ask('SELECT seen()'), 'first,first,first');
+    });
+
+    await t.test('no thread runs a changed CommonJS file', async (t) => {
+      t.equal(await a.ask('SELECT kept()'), 'first');
+      // A thread that started in time has the first version.
+      t.match(await a.ask('SELECT changed()').catch(String), /^first$|\.cjs has changed/);
+    });
+
+    await t.test('no thread reads a changed data file', async (t) => {
+      t.equal(await a.ask('SELECT whole()'), 'first');
+      t.match(await a.ask('SELECT streamed()').catch(String), /^first$|words\.txt has changed/);
+    });
   });
 }
 
-t.test('no thread reads a changed data file', async (t) => {
-  const data = JSON.stringify(await fileWith('words.txt', 'first'));
-  const reading = (name: string, expression: string) =>
-    fileWith(
-      `${name}.mjs`,
-      `import { createReadStream, promises } from 'node:fs';
-      const text = String(await ${expression});
-      export default (sqlite) => sqlite.function('${name}', () => text);`,
-    );
-  const daemon = await daemonFor(t, [
-    ...['--extension', await reading('whole', `promises.readFile(${data})`)],
-    ...['--extension', await reading('streamed', `createReadStream(${data}).toArray()`)],
-  ]);
-  await fileWith('words.txt', 'second');
-  const a = await sessionOn(t, daemon);
-  t.equal(await a.ask('SELECT whole()'), 'first');
-  t.match(await a.ask('SELECT streamed()').catch(String), /^first$|words\.txt has changed/);
-});
-
-t.test('a file that a module only opens is not kept in memory', async (t) => {
+t.test('a file that a module only opens is not kept in memory', nightlyOnly, async (t) => {
   const sizeBytes = 512 * 1024 ** 2;
   const table = await fileWith('table.bin', 'first');
   await truncate(table, sizeBytes);

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 import { Subscriber } from '../../support/subscriber.ts';
 import { TokenSigner } from '../../support/tokens.ts';
 import { until } from '../../support/until.ts';
@@ -175,7 +176,7 @@ t.test('a verification names what it skips, and checks the rest', async (t) => {
   t.match(await verify(), { code: 1, err: /missing from index plain/ });
 });
 
-t.test('a verification computes the functions that dqlited adds', async (t) => {
+t.test('a verification computes the functions that dqlited adds', nightlyOnly, async (t) => {
   const plain = await siteFor(t);
   const verify = () => dqlited(['backup', 'verify', ...plain.from]);
   await plain.commits(

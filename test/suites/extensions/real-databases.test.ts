@@ -2,12 +2,13 @@
 
 /** A database of native SQLite, with every kind of extension, lives through a cluster's faults. */
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
-import { numberSetting, testSeed } from '../../support/settings.ts';
+import { isNightly, numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { suspend } from '../../support/suspend.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
@@ -16,8 +17,8 @@ import { ask } from '../../support/web-client.ts';
 import { application, noNative, startNative } from './native.ts';
 import { checks, insertsOf, schema, writeOf } from './workload.ts';
 
-const clients = 8;
-const rowsPerPhase = numberSetting('MODULE_ROWS', { short: 3, full: 3, nightly: 100 });
+const clients = numberSetting('MODULE_CLIENTS', { short: 4, full: 4, nightly: 8 });
+const rowsPerPhase = numberSetting('MODULE_ROWS', { short: 1, full: 1, nightly: 100 });
 const options = { skip: noNative, timeout: 900_000 };
 t.setTimeout(options.timeout);
 
@@ -74,6 +75,8 @@ t.test('through a failover, a lost batch and a restore', options, async (t) => {
             for (const sql of statements) await transaction.exec(sql);
           });
           written.push(...statements);
+          // Otherwise the amount of data would grow with the time that a restart takes.
+          if (!isNightly && !isDone()) await pause(250);
         }
       }),
     );

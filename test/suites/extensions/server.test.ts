@@ -9,6 +9,7 @@ import { builtDqlited } from '../../support/built-program.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { packageModule } from '../../support/embedded.ts';
+import { nightlyOnly, sampleOf } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { Subscriber } from '../../support/subscriber.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
@@ -51,8 +52,9 @@ t.test('a module that cannot load stops the start, with its file and line', asyn
     'nothing.mjs': ['export {};', /its default export must be a function/],
   };
   const start = ['start', '--data-dir', join(directory, 'unused'), '--address', '127.0.0.1:1'];
-  for (const [name, [code, err]] of Object.entries(cases)) {
-    const ending = await builtDqlited([...start, '--extension', await moduleWith(name, code)]);
+  for (const [name, [code]] of Object.entries(cases)) await moduleWith(name, code);
+  for (const [name, [, err]] of sampleOf('UNLOADABLE_MODULES', Object.entries(cases), 2)) {
+    const ending = await builtDqlited([...start, '--extension', join(directory, name)]);
     t.match(ending, { code: 2, err }, name);
   }
   const other = await builtDqlited([...start, '--engine', 'wa-sqlite', ...both]);
@@ -102,7 +104,7 @@ t.test('every protocol and command has the definitions', async (t) => {
   t.match(plain.body, '"no such function: absent"', 'a client gets the error of SQLite');
 });
 
-t.test('an index on a replaced function does not count as corruption', async (t) => {
+t.test('an index on a replaced function does not count as corruption', nightlyOnly, async (t) => {
   const site = await siteFor(t, both);
   await site.commits(
     'app',
@@ -162,7 +164,7 @@ t.test('members without collations may differ in ICU', async (t) => {
   t.strictSame(Object.keys(sharedSql(loaded)), ['--extension']);
 });
 
-t.test('a test cluster takes extensions', async (t) => {
+t.test('a test cluster takes extensions', nightlyOnly, async (t) => {
   const { startTestCluster } = await packageModule('testing');
   const cluster = await startTestCluster(1, { extensions: [own, unicode] });
   t.teardown(() => cluster.stop());
