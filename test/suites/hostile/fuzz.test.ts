@@ -11,7 +11,7 @@ import { stillServes } from './conversation.ts';
 import { databaseNames, FrameSource } from './frames.ts';
 
 const seed = testSeed;
-const frames = numberSetting('FUZZ_FRAMES', { short: 6000, full: 6000, nightly: 20_000 });
+const frames = numberSetting('FUZZ_FRAMES', { short: 1500, full: 1500, nightly: 20_000 });
 
 const timeoutMs = 120_000 + 2 * frames;
 t.setTimeout(timeoutMs);

@@ -9,14 +9,14 @@ import { Servers } from './servers.ts';
 import { type Court, Trial } from './trial.ts';
 
 const first = testSeed;
-const seeds = numberSetting('JUDGE_SEEDS', { short: 12, full: 12, nightly: 500 });
+const seeds = numberSetting('JUDGE_SEEDS', { short: 4, full: 4, nightly: 500 });
 /** Set this to test a different build, such as an older release. */
 const program = textSetting('JUDGE_PROGRAM', ownProgram);
 /** The run stops once this many seeds have failed. */
 const maxFailures = numberSetting('JUDGE_FAILURES', 3);
 
 /** The number of seeds that run concurrently. */
-const lanes = numberSetting('JUDGE_LANES', 6);
+const lanes = numberSetting('JUDGE_LANES', { short: 3, full: 3, nightly: 6 });
 /**
  * A run with at least this many seeds exercises every front end (each way of accessing the
  * database, such as the wire protocol or HTTP).

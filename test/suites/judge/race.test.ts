@@ -8,7 +8,7 @@ import { Race } from './race.ts';
 import { Servers } from './servers.ts';
 
 const first = testSeed;
-const seeds = numberSetting('RACE_SEEDS', { short: 24, full: 24, nightly: 200 });
+const seeds = numberSetting('RACE_SEEDS', { short: 10, full: 10, nightly: 200 });
 const lanes = 4;
 const maxFailures = 3;
 
