@@ -2,6 +2,7 @@
 
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { Blocks } from '../../../src/storage/checkpoint/blocks.ts';
 import { checkpointBlockBytes, rootBlocks } from '../../../src/storage/checkpoint/format.ts';
@@ -75,24 +76,25 @@ t.test('a server finds what its disk has damaged, and repairs it while it runs',
   await damage(checkpoint, page + 77);
   await damage(checkpoint, table + 77);
 
-  let left: string[] = ['not looked yet'];
-  await until(
-    async () => {
-      left = await damagesIn(directory);
-      return left.length === 0;
-    },
-    () => `everything is repaired, but not ${left.join(', ')}\n${damaged.process.log()}`,
-    // Wait up to three minutes, because the scrub (the background check for corrupt data on disk)
-    // runs at the lowest priority. Alongside other tests, one pass has taken 40 seconds.
-    3,
-  );
-  // The server reports a repair in its status and log only after it has rewritten the file, so wait
-  // for those reports too.
   await until(
     // The test damaged four places, but expect only three, because a new snapshot may remove the
     // corrupt log segment before the scrub reaches it.
     async () => (await cluster.status(damaged)).scrub.damaged >= 3,
-    () => 'the status counts three damaged places',
+    () => `the status counts three damaged places\n${damaged.process.log()}`,
+    // Wait up to three minutes, because the scrub (the background check for corrupt data on disk)
+    // runs at the lowest priority. Alongside other tests, one pass has taken 40 seconds.
+    3,
+  );
+  let left: string[] = [];
+  await until(
+    async () => {
+      // Each look reads every file, which takes CPU time from the scrub.
+      await pause(1000);
+      left = await damagesIn(directory);
+      return left.length === 0;
+    },
+    () => `everything is repaired, but not ${left.join(', ')}\n${damaged.process.log()}`,
+    3,
   );
   const http = async (path: string) => (await fetch(`http://${damaged.address}${path}`)).text();
   await until(
