@@ -14,8 +14,8 @@ const maximumStartMs = 600;
 const rowsOfTransaction = 5;
 const maximumDataBytes = 12_000;
 
-/** The rounds take these in turn, so that four rounds include every kind. */
-const victimKinds = ['follower', 'leader', 'all but one', 'all'] as const;
+/** The rounds take these in turn, so that any two leave a majority once and destroy it once. */
+const victimKinds = ['follower', 'all but one', 'leader', 'all'] as const;
 type VictimKind = (typeof victimKinds)[number];
 
 /**

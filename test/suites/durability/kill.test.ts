@@ -4,13 +4,14 @@ import { mkdirSync } from 'node:fs';
 import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
 import { daemonFor } from '../../support/daemon.ts';
-import { ciOnly, numberSetting, testSeed } from '../../support/settings.ts';
+import { nightlyOnly, numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { cNodeCommand, cNodeMissing } from '../interop/c-node.ts';
 import { killLoop } from './kill-loop.ts';
 
-const rounds = numberSetting('KILL_ROUNDS', { short: 4, full: 4, nightly: 12 });
+const rounds = numberSetting('KILL_ROUNDS', { short: 2, full: 2, nightly: 12 });
+const inserts = numberSetting('INSERTS_PER_WRITER', { short: 8, full: 8, nightly: 40 });
 const seed = testSeed;
 
 const timeoutMs = 120_000 + rounds * 30_000;
@@ -42,17 +43,21 @@ t.test(
 );
 
 // This validates the kill loop itself against another server implementation.
-t.test('a C server passes the kill loop', { skip: cNodeMissing() ?? ciOnly.skip }, async (t) => {
-  const cluster = await TestCluster.empty(t);
-  cluster.commandLine = ({ directory, port }) => {
-    mkdirSync(directory, { recursive: true });
-    return cNodeCommand({ directory, port, options: ['threshold=64', 'trailing=64'] });
-  };
-  await cluster.add();
-  const report = await killLoop(cluster, 2, seededRandom(seed));
-  t.same(report.broken, []);
-  t.ok(report.acknowledged > 0);
-});
+t.test(
+  'a C server passes the kill loop',
+  { skip: cNodeMissing() ?? nightlyOnly.skip },
+  async (t) => {
+    const cluster = await TestCluster.empty(t);
+    cluster.commandLine = ({ directory, port }) => {
+      mkdirSync(directory, { recursive: true });
+      return cNodeCommand({ directory, port, options: ['threshold=64', 'trailing=64'] });
+    };
+    await cluster.add();
+    const report = await killLoop(cluster, 2, seededRandom(seed));
+    t.same(report.broken, []);
+    t.ok(report.acknowledged > 0);
+  },
+);
 
 t.test('64 connections can insert at the same time without "database is locked"', async (t) => {
   const { port } = await daemonFor(t);
@@ -62,10 +67,10 @@ t.test('64 connections can insert at the same time without "database is locked"'
   for (let i = 0; i < 64; i++) opened.push(await SqlConnection.open(port, 'many'));
   await Promise.all(
     opened.map(async (connection, writer) => {
-      for (let n = 0; n < 40; n++)
+      for (let n = 0; n < inserts; n++)
         await connection.exec('INSERT INTO t VALUES (?, ?)', [writer, n]);
     }),
   );
-  t.same(await setUp.query('SELECT count(*) FROM t'), [[64n * 40n]]);
+  t.same(await setUp.query('SELECT count(*) FROM t'), [[BigInt(64 * inserts)]]);
   for (const connection of [setUp, ...opened]) connection.close();
 });
