@@ -17,7 +17,7 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { writeFolder } from '../support/migration-folders.ts';
 import { lastRelease } from '../support/releases.ts';
-import { numberSetting, testSeed } from '../support/settings.ts';
+import { isNightly, nightlyOnly, numberSetting, sampleOf, testSeed } from '../support/settings.ts';
 import { type GeneratedScript, generateScript, schemas, separated } from './generated-inserts.ts';
 
 t.setTimeout(1_800_000);
@@ -94,12 +94,16 @@ async function compare(t, address: string, script: GeneratedScript, name: string
   return joined.batches;
 }
 
+/** The tables for which rows must be joined. */
+const joinable = ['untyped', 'affinities', 'strict', 'replacing', 'deferred child'];
+
 async function compareAll(t, address: string, names: readonly string[]): Promise<Set<string>> {
   const joined = new Set<string>();
   for (let seed = testSeed; seed < testSeed + rounds; seed++) {
     const random = seededRandom(seed);
     for (const name of names) {
-      for (const hasError of [false, true]) {
+      // A script with an error also compares all the rows before it.
+      for (const hasError of isNightly || joinable.includes(name) ? [false, true] : [true]) {
         const isPortable = address !== daemon.address;
         const script = generateScript(random, schemas[name], { hasError, isPortable });
         if ((await compare(t, address, script, `${name}, seed ${seed}`)) > 0) joined.add(name);
@@ -114,11 +118,10 @@ const rowsOf = (count: number, row: (id: number) => string): string =>
 
 t.test('generated scripts have the same results as with separate statements', async (t) => {
   const joined = await compareAll(t, daemon.address, Object.keys(schemas));
-  for (const name of ['untyped', 'affinities', 'strict', 'replacing', 'deferred child'])
-    t.ok(joined.has(name), `rows are joined for the table "${name}"`);
+  for (const name of joinable) t.ok(joined.has(name), `rows are joined for the table "${name}"`);
 });
 
-t.test('so they have on the last release', async (t) => {
+t.test('so they have on the last release', nightlyOnly, async (t) => {
   const command = builtRelease(lastRelease().commit);
   const old = await startDaemon({ command, directory: await temporaryDirectory(t) });
   t.teardown(() => old.kill());
@@ -136,9 +139,10 @@ t.test('so they have on a C server', { skip: cNodeMissing() }, async (t) => {
 });
 
 t.test('the sqlite3 shell stores the same values, and stops at the same line', async (t) => {
+  const names = ['untyped', 'strict', 'autoincrement', 'ignoring', 'replacing', 'child'];
   for (let seed = testSeed; seed < testSeed + rounds; seed++) {
     const random = seededRandom(seed);
-    for (const name of ['untyped', 'strict', 'autoincrement', 'ignoring', 'replacing', 'child']) {
+    for (const name of sampleOf('SHELL_SCHEMAS', names, 2)) {
       const script = generateScript(random, schemas[name], {
         hasError: seed % 2 > 0,
         isPortable: true,
@@ -194,7 +198,7 @@ t.test('a row that is rolled back leaves no trace in last_insert_rowid()', async
   t.match(result, { error: /^line 2: FOREIGN KEY/, lines: [/^integer 1$/] });
 });
 
-t.test('a dump that outgrows max-size fails at one line', async (t) => {
+t.test('a dump that outgrows max-size fails at one line', nightlyOnly, async (t) => {
   const setup = `${schemas.untyped} BEGIN;`;
   const inserts = rowsOf(20_000, (id) => `INSERT INTO t VALUES (${id},'${'x'.repeat(900)}',0,0)`);
   const name = `db${databaseCount}`;
@@ -208,7 +212,8 @@ t.test('a dump loads under the lowest limits on messages and statements', async 
   const rows = rowsOf(4000, (id) => `INSERT INTO t VALUES (${id},'${'x'.repeat(80)}',0.5,0)`);
   const queries = ['SELECT count(*) FROM t'];
   const limit = ['--max-message-size', '64KiB'];
-  for (const flags of [limit, [...limit, '--max-statement-size', '1000']]) {
+  const limits = [limit, [...limit, '--max-statement-size', '1000']];
+  for (const flags of sampleOf('LOW_LIMITS', limits, 1)) {
     const { address } = await daemonFor(t, flags);
     const script = { setup: `${schemas.untyped} BEGIN;`, inserts: rows };
     const { batches, result } = await outcomeOf(address, script, queries, rows.length);
@@ -239,19 +244,23 @@ t.test('a trigger that is created between two runs applies to the second', async
   t.equal(await compare(t, daemon.address, { setup, inserts }, 'the same results'), 1);
 });
 
-t.test('a large migration is applied whole, or names its line and leaves nothing', async (t) => {
-  const file = (badId: number): string =>
-    `-- migrate:up\n${schemas.untyped}\n${rowsOf(12_000, (id) => `INSERT INTO t VALUES(${id === badId ? 1 : id},'a',1.5,NULL)`)}-- migrate:down\nDROP TABLE t;`;
-  const migrate = (badId: number) =>
-    dqlited([
-      'migrate',
-      '-s',
-      daemon.address,
-      'large',
-      writeFolder(join(directory, `${badId}`), { '1.sql': file(badId) }),
-    ]);
-  t.match(await migrate(11_111), { code: 1, err: '1.sql, line 11113: UNIQUE constraint failed' });
-  t.match(await migrate(0), { code: 0 });
-  const { out } = await dqlited(['sql', '-s', daemon.address, 'large', 'SELECT sum(b) FROM t']);
-  t.match(out, '18000');
-});
+t.test(
+  'a large migration is applied whole, or names its line and leaves nothing',
+  nightlyOnly,
+  async (t) => {
+    const file = (badId: number): string =>
+      `-- migrate:up\n${schemas.untyped}\n${rowsOf(12_000, (id) => `INSERT INTO t VALUES(${id === badId ? 1 : id},'a',1.5,NULL)`)}-- migrate:down\nDROP TABLE t;`;
+    const migrate = (badId: number) =>
+      dqlited([
+        'migrate',
+        '-s',
+        daemon.address,
+        'large',
+        writeFolder(join(directory, `${badId}`), { '1.sql': file(badId) }),
+      ]);
+    t.match(await migrate(11_111), { code: 1, err: '1.sql, line 11113: UNIQUE constraint failed' });
+    t.match(await migrate(0), { code: 0 });
+    const { out } = await dqlited(['sql', '-s', daemon.address, 'large', 'SELECT sum(b) FROM t']);
+    t.match(out, '18000');
+  },
+);

@@ -11,11 +11,11 @@ import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
-import { numberSetting } from '../support/settings.ts';
+import { nightlyOnly, numberSetting } from '../support/settings.ts';
 import { sharedDaemon } from '../support/shared-servers.ts';
 import { sqlCommand } from './sql-command.ts';
 
-const megabytes = numberSetting('DUMP_MEGABYTES', { short: 9, full: 9, nightly: 250 });
+const megabytes = numberSetting('DUMP_MEGABYTES', 250);
 
 t.setTimeout(600_000);
 
@@ -55,7 +55,7 @@ const databases = {
 };
 
 for (const [name, setup] of Object.entries(databases)) {
-  t.test(name, async (t) => {
+  t.test(name, ['blob', 'wide'].includes(name) ? nightlyOnly : {}, async (t) => {
     const succeeds = { code: 0, err: /^$/ };
     t.match(await sql(name, setup), succeeds);
     const expected = await download(name);
@@ -117,7 +117,8 @@ t.test("a dumped file that needs an application's function loads by default", as
 
 t.test('the output of .mode insert loads exactly into dqlited and sqlite3', async (t) => {
   const table = 'CREATE TABLE t (v);';
-  const large = "(randomblob(9e6)), (CAST(randomblob(1100000) AS TEXT)), ('caf' || x'e9')";
+  const bytes = numberSetting('INSERT_BYTES', { short: 1.1e6, full: 1.1e6, nightly: 9e6 });
+  const large = `(randomblob(${bytes})), (CAST(randomblob(1100000) AS TEXT)), ('caf' || x'e9')`;
   await sql(
     'inserts',
     `${table} INSERT INTO t VALUES ${awkwardFloats}, ('a' || char(13, 10)), ${large}`,
@@ -182,7 +183,19 @@ t.test('a dump continues past damaged pages, and reports them', async (t) => {
   const path = join(directory, 'damaged.db');
   const fill = (table) =>
     `INSERT INTO ${table} (k, v) SELECT value, printf('${table}%0100d', value) FROM generate_series(1, 2000)`;
-  const tables = ['hidden', 'keyed', 'clustered', 'ends', 'named', 'paired', 'hashed'];
+  const damagedKeys = {
+    hidden: [500, 1500],
+    keyed: [700, 740],
+    ends: [2, 1000, 2000],
+    clustered: [500, 1000, 1070],
+    named: [2, 490, 560, 1500],
+    paired: [300, 1200, 1999],
+    hashed: [1, 2, 3],
+  };
+  // The keys of the last three are texts and blobs, whose gaps take far more queries to search.
+  const count = numberSetting('DAMAGED_TABLES', { short: 4, full: 4, nightly: 7 });
+  const tables = Object.keys(damagedKeys).slice(0, count);
+  const hashes = "INSERT INTO hashed SELECT k, printf('hashed%0100d', k), sha3(k) FROM keyed";
   sqlite(
     path,
     'CREATE TABLE hidden (k, v CHECK (k > 0)); CREATE INDEX by_k ON hidden (k)',
@@ -191,8 +204,7 @@ t.test('a dump continues past damaged pages, and reports them', async (t) => {
     'CREATE TABLE named (k, v COLLATE NOCASE PRIMARY KEY) WITHOUT ROWID',
     "CREATE TABLE paired (k, v, owner DEFAULT 'ann', PRIMARY KEY (owner, k DESC)) WITHOUT ROWID",
     'CREATE TABLE hashed (k, v, hash PRIMARY KEY) WITHOUT ROWID',
-    ...tables.slice(0, -1).map(fill),
-    "INSERT INTO hashed SELECT k, printf('hashed%0100d', k), sha3(k) FROM keyed",
+    ...tables.map((table) => (table === 'hashed' ? hashes : fill(table))),
     'VACUUM',
     "CREATE TABLE intact (v); INSERT INTO intact VALUES ('row')",
   );
@@ -207,26 +219,20 @@ t.test('a dump continues past damaged pages, and reports them', async (t) => {
     });
     return Array.from({ length: 2000 }, (_, i) => i + 1).filter((key) => !lost.includes(key));
   };
-  const kept = {
-    hidden: damage('hidden', [500, 1500]),
-    keyed: damage('keyed', [700, 740]),
-    clustered: damage('clustered', [500, 1000, 1070]),
-    ends: damage('ends', [2, 1000, 2000]),
-    named: damage('named', [2, 490, 560, 1500]),
-    paired: damage('paired', [300, 1200, 1999]),
-    hashed: damage('hashed', [1, 2, 3]),
-  };
+  const kept = Object.fromEntries(
+    tables.map((table) => [table, damage(table, damagedKeys[table])]),
+  );
   writeFileSync(path, bytes);
   await dqlited(['import', '-s', address, '--skip-check', 'damaged', path]);
   const { code, err, out } = await sql('damaged', '.dump');
   t.equal(code, 1);
-  t.match(err, 'lacks rows of hidden, keyed, ends, clustered, named, paired, hashed;');
+  t.match(err, `lacks rows of ${tables.join(', ')};`);
   t.match(await sqlCommand(address, ['salvaged'], out), { code: 0, err: /^$/ });
   const list = async (query) => (await sql('salvaged', '.mode list', query)).out.trim();
   for (const table of tables) {
     const isRight = ['hidden', 'keyed', 'ends'].includes(table) ? 'k = rowid' : '1';
     const keys = await list(`SELECT k FROM ${table} WHERE ${isRight} ORDER BY k`);
-    t.strictSame(keys.split('\n').map(Number), kept[table], table);
+    t.equal(keys, kept[table].join('\n'), table);
   }
   t.equal(await list('SELECT * FROM intact, pragma_integrity_check'), 'row|ok');
 
