@@ -23,8 +23,9 @@ import {
 } from './following.ts';
 import { startReaders } from './readers.ts';
 
-/** Each round has one failover, and kills the command ten times. */
+/** Each round has one failover, and kills the command `kills` times. */
 const rounds = numberSetting('FOLLOW_ROUNDS', { short: 1, full: 1, nightly: 20 });
+const kills = numberSetting('FOLLOW_KILLS', { short: 4, full: 4, nightly: 10 });
 const node = shippedNode();
 const timeout = 3_600_000;
 t.setTimeout(timeout);
@@ -79,7 +80,7 @@ t.test(
       }
       await untilCurrent(path);
 
-      for (let kill = 0; kill < 10; kill++) {
+      for (let kill = 0; kill < kills; kill++) {
         const change = changes[kill % 5]?.(kill);
         await sleep(random.int(0, 150));
         await follower.kill();

@@ -72,7 +72,7 @@ export function createBank(database: Database, generation: number): Promise<unkn
 }
 
 /** The average time between two transfers of any writers. */
-const transferIntervalMs = numberSetting('TRANSFER_MS', { short: 8, full: 8, nightly: 2 });
+const transferIntervalMs = numberSetting('TRANSFER_MS', { short: 25, full: 25, nightly: 2 });
 
 /** Runs writers that transfer between accounts, and ignore failures. Returns a function that stops them. */
 export function startTransfers(database: Database, writers: number): () => Promise<unknown> {

@@ -2,11 +2,15 @@ import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import type { Test } from 'tap';
 import { outside } from '../support/outside.ts';
+import { numberSetting } from '../support/settings.ts';
 import { bankQuery } from './following.ts';
 
 // Each reader has no busy timeout, and prints one line for each transaction: the row of `bankQuery`,
 // or "empty" while the database has no tables.
 const countTables = 'SELECT count(*) FROM sqlite_schema';
+
+/** How many times longer the readers pause than in the nightly run. */
+const pace = numberSetting('READER_PACE', { short: 5, full: 5, nightly: 1 });
 
 const python = `
 import sqlite3, sys, time
@@ -14,7 +18,7 @@ db = sqlite3.connect(f'file:{sys.argv[1]}?mode=ro', uri=True, timeout=0, isolati
 while True:
     db.execute('BEGIN')
     tables = db.execute('${countTables}').fetchone()[0]
-    time.sleep(0.005)
+    time.sleep(${0.005 * pace})
     print(*(db.execute('${bankQuery}').fetchall()[0] if tables else ['empty']), sep='|', flush=True)
     db.execute('COMMIT')`;
 
@@ -25,9 +29,9 @@ setInterval(() => {
   const [tables] = Object.values(db.prepare('${countTables}').get());
   console.log(tables ? Object.values(db.prepare('${bankQuery}').get()).join('|') : 'empty');
   db.exec('COMMIT');
-}, 5);`;
+}, ${5 * pace});`;
 
-const shell = `while sleep 0.02; do
+const shell = `while sleep ${0.02 * pace}; do
   sqlite3 -readonly "$0" '${bankQuery}' 2>&1 | sed 's/.*no such table: .*/empty/'
 done`;
 
