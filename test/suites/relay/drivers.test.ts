@@ -2,10 +2,12 @@
 
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
+import { compiledPath } from '../../../scripts/runner/compile-tests.mjs';
 import { parseToken } from '../../../src/security/certificates/token.ts';
 import { auditOf } from '../../support/audit.ts';
 import { daemonFor, program, temporaryDirectory } from '../../support/daemon.ts';
 import { isolatedNetworks } from '../../support/networks.ts';
+import { nightlyOnly, sampleOf } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { goReport, pythonReport } from '../interop/reports.ts';
 import { shellSession } from '../interop/shell-session.ts';
@@ -53,7 +55,8 @@ async function checkDrivers(t: Test, network: string, more: string[]) {
   await checkReport(t, network, 'python', pythonProgram(), more, pythonReport('python'));
 }
 
-t.test('drivers work behind a load balancer', needsHaproxy, async (t) => {
+const withoutTls = { skip: nightlyOnly.skip || needsHaproxy.skip };
+t.test('drivers work behind a load balancer', withoutTls, async (t) => {
   const network = await behindBalancer(
     t,
     await TestCluster.of(t, 3, ['--client-address', address]),
@@ -100,9 +103,9 @@ t.test('they also do with TLS and an access file', needsHaproxy, async (t) => {
     t.equal(auditOf(cluster.at(token.address).process.log(), 'server invited').length, 1);
   });
 
-  for (const name of ['queries', 'client', 'session-state']) {
+  for (const name of sampleOf('RELAYED_CLIENT_FILES', ['session-state', 'queries', 'client'], 1)) {
     const url = `TEST_DATABASE_URL=dqlite://${address}/${name}?tls=${ops}`;
-    const line = ['env', url, process.execPath, '--import=tsx', `test/client/${name}.test.ts`];
+    const line = ['env', url, process.execPath, compiledPath(`test/client/${name}.test.ts`)];
     const { code, stdout } = await runIn(network, line, root).catch((error) => error);
     t.equal(code, undefined, `the TypeScript client passes ${name}.test.ts`, { stdout });
   }
