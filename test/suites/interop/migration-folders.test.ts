@@ -14,15 +14,13 @@ import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 import { type Files, journalOf, writeFolder } from '../../support/migration-folders.ts';
 import { contentOfFile, sqlite } from '../../support/native-sqlite.ts';
 import { outside } from '../../support/outside.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { goProgramWithC, nodePackages, nodeProject } from './tools.ts';
 
 // The first run installs the tools.
 t.setTimeout(900_000);
 
 const at = (path: string) => join(import.meta.dirname, path);
-const drizzle = nodeProject(at('migrations'));
-const dbmate = nodePackages(at('dbmate'));
-const goose = goProgramWithC(at('go/goose-up'), ['libsqlite3']);
 const { address } = await daemonFor(t);
 const base = await temporaryDirectory(t);
 
@@ -77,34 +75,34 @@ const tags = ['0000_init', '0002_rebuild', '0001_count'];
 
 const tools = {
   'drizzle-kit': {
-    tool: drizzle,
+    install: () => nodeProject(at('migrations')),
     record: '__drizzle_migrations',
     filesOf: ({ up }: Step, i: number): Files => ({
       [`${tags[i]}.sql`]: up.join('--> statement-breakpoint\n'),
       '0001_abandoned.sql': stray,
       ...journalOf(...tags.slice(0, i + 1)),
     }),
-    apply: (folder: string, file: string) => {
+    apply: (packages: string, folder: string, file: string) => {
       const config = { dialect: 'sqlite', out: folder, dbCredentials: { url: `file:${file}` } };
       writeFolder(base, { 'drizzle.json': JSON.stringify(config) });
       const program = [process.execPath, 'node_modules/drizzle-kit/bin.cjs'];
-      return run(drizzle.command, ...program, 'migrate', '--config', join(base, 'drizzle.json'));
+      return run(packages, ...program, 'migrate', '--config', join(base, 'drizzle.json'));
     },
   },
   dbmate: {
-    tool: dbmate,
+    install: () => nodePackages(at('dbmate')),
     record: 'schema_migrations',
     filesOf: ({ down, up }: Step, i: number): Files => ({
       [`2026010${i}_step.sql`]: ['-- migrate:up', ...up, '-- migrate:down', down].join('\n'),
       'schema.sql': stray,
     }),
-    apply: (folder: string, file: string) => {
-      const program = join(dbmate.command, 'node_modules/.bin/dbmate');
+    apply: (packages: string, folder: string, file: string) => {
+      const program = join(packages, 'node_modules/.bin/dbmate');
       return run(base, program, '--url', `sqlite:${file}`, '-d', folder, '--no-dump-schema', 'up');
     },
   },
   goose: {
-    tool: goose,
+    install: () => goProgramWithC(at('go/goose-up'), ['libsqlite3']),
     record: 'goose_db_version',
     filesOf: ({ down, up }: Step, i: number): Files => ({
       [`${i + 9}_step.sql`]: [
@@ -116,18 +114,21 @@ const tools = {
       ].join('\n'),
       'old/1_step.sql': `-- +goose Up\n${stray}`,
     }),
-    apply: (folder: string, file: string) => run(base, goose.command, folder, file),
+    apply: (program: string, folder: string, file: string) => run(base, program, folder, file),
   },
 };
 
-for (const [name, { apply, filesOf, record, tool }] of Object.entries(tools)) {
+// dbmate is by far the quickest to install.
+for (const name of sampleOf('MIGRATION_TOOLS', ['dbmate', 'drizzle-kit', 'goose'], 1)) {
+  const { apply, filesOf, install, record } = tools[name];
+  const tool = install();
   t.test(`a folder of ${name} gives what ${name} gives`, { skip: tool.missing }, async (t) => {
     const [folder, theirs, ours] = ['', '.db', '-export.db'].map((end) => join(base, name + end));
     const command = async (...args: string[]) =>
       t.match(await dqlited([...args, '-s', address]), { code: 0 }, args[0]);
     for (const [i, step] of steps.entries()) {
       writeFolder(folder, filesOf(step, i));
-      await apply(folder, theirs);
+      await apply(tool.command, folder, theirs);
       sqlite(theirs, step.rows);
       await command('migrate', name, folder);
       if (i === 1) await command('import', `${name}-adopted`, theirs);
