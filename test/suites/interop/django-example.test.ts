@@ -8,12 +8,15 @@ import { required } from '../../run/application.ts';
 import { builtDqlited } from '../../support/built-program.ts';
 import { program, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort } from '../../support/ports.ts';
+import { numberSetting } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { root } from '../docs/page.ts';
 import { pythonProgram } from './tools.ts';
 
 t.setTimeout(900_000);
+
+const workers = numberSetting('DJANGO_WORKERS', { short: 1, full: 1, nightly: 2 });
 
 t.test('two instances of the Django example survive the loss of the leader', async (t) => {
   const python = required(pythonProgram('own-sqlite'));
@@ -32,7 +35,7 @@ t.test('two instances of the Django example survive the loss of the leader', asy
     const gunicorn = [
       '-m',
       'gunicorn',
-      '--workers=2',
+      `--workers=${workers}`,
       '--timeout=0',
       `--bind=${address}`,
       'tickets.wsgi',
