@@ -7,6 +7,7 @@ import t, { type Test } from 'tap';
 import { connect, connectCluster, type Database } from '../../packages/client/src/index.ts';
 import { Caller, ops, siteFlags, tokenFor } from '../security/tenant-site.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
+import { sampleOf } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 const directory = await temporaryDirectory(t);
@@ -56,14 +57,14 @@ const kinds: Record<string, Call> = {
 };
 
 const events: Record<string, (name: string) => Promise<unknown>> = {
-  nothing: async () => {},
   restore: (name) =>
     command('restore', '--from', archive, '--database', 'template', '--as', name, '--yes'),
+  'drop and sign-up': (name) => cluster.drop(name).then(() => cluster.copy('template', name)),
+  quota: async (name) => cluster.configure(name, { 'max-size': (await listed(name)).usedBytes }),
+  nothing: async () => {},
   import: (name) => command('import', name, file, '--yes'),
   drop: (name) => cluster.drop(name),
-  'drop and sign-up': (name) => cluster.drop(name).then(() => cluster.copy('template', name)),
   rename: (name) => command('database', 'rename', name, `${name}-renamed`),
-  quota: async (name) => cluster.configure(name, { 'max-size': (await listed(name)).usedBytes }),
   'lowest quota': (name) => cluster.configure(name, { 'max-size': 8192 }),
   'read-only suspension': (name) => cluster.configure(name, { access: 'read-only' }),
   suspension: (name) => cluster.configure(name, { access: 'none' }),
@@ -112,7 +113,7 @@ async function live(t: Test, event: string, isWarm: boolean, exactlyOnce: boolea
   return seen;
 }
 
-for (const event of Object.keys(events)) {
+for (const event of sampleOf('DATABASE_EVENTS', Object.keys(events), 3)) {
   t.test(`after ${event}, every call gives the same result with and without`, async (t) => {
     // A new client cannot tell what a command has done to the database, and commands are slow.
     for (const isWarm of ['restore', 'import', 'rename'].includes(event) ? [true] : [true, false]) {

@@ -11,6 +11,7 @@ import { auditOf } from '../support/audit.ts';
 import { dqlited } from '../support/command-line.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { execute } from '../support/libsql.ts';
+import { nightlyOnly } from '../support/settings.ts';
 import { Subscriber } from '../support/subscriber.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
@@ -346,7 +347,7 @@ function migrate(caller: Caller, name: string, number: number, sql: string): Pro
   return caller.command('migrate', name, folder);
 }
 
-t.test('a full tenant can delete rows that have a full-text index', async (t) => {
+t.test('a full tenant can delete rows that have a full-text index', nightlyOnly, async (t) => {
   const name = 'tenant-search';
   await admin.http(
     name,
@@ -383,7 +384,7 @@ t.test('a full tenant can delete rows that have a full-text index', async (t) =>
   t.equal(await insert(10), undefined);
 });
 
-t.test('a migration can rebuild a table that fills most of the quota', async (t) => {
+t.test('a migration can rebuild a table that fills most of the quota', nightlyOnly, async (t) => {
   const name = 'tenant-rebuilt';
   await migrate(
     manager,
@@ -444,42 +445,46 @@ t.test('statement-timeout stops a tenant on every server and in every protocol',
   t.match(await migrate(manager, name, 2, long), /^0/, "a manager's migration is exempt");
 });
 
-t.test('a handover completes the drops that wait for the end of their second', async (t) => {
-  const leader = await cluster.leader();
-  const onLeader = new Caller(leader.address, ops);
-  const onFollower = new Caller(
-    cluster.addresses.find((one) => one !== leader.address),
-    ops,
-  );
-  const drops: Record<string, (name: string) => Promise<string>> = {
-    route: (name) => onLeader.http(`v1/namespaces/${name}`, undefined, 'DELETE'),
-    forwarded: (name) => onFollower.http(`v1/namespaces/${name}`, undefined, 'DELETE'),
-    pragma: (name) => onFollower.http(name, 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT'),
-    command: (name) => onLeader.command('database', 'drop', name, '--yes'),
-    rename: (name) => onLeader.command('database', 'rename', name, 'handed-over'),
-  };
-  for (const name of Object.keys(drops)) await create(name);
-  const connection = await onLeader.connect(false);
-  t.teardown(() => connection.close());
-  const before = audited('database dropped').length;
-  await until(
-    () => Date.now() % 1000 < 200,
-    () => 'a second begins',
-  );
-  const outcomes = Object.entries(drops).map(([name, drop]) => drop(name));
-  await until(
-    () => audited('database dropped').length === before + outcomes.length,
-    () => 'the leader has proposed the drops',
-  );
-  await connection.ask({ kind: 'transfer', id: 0n }, 'empty');
-  t.match(await Promise.all(outcomes), [
-    /^200 {"totals":{/,
-    /^200 {"totals":{/,
-    /^200 /,
-    /^0 dropped/,
-    /^0 rename is now/,
-  ]);
-});
+t.test(
+  'a handover completes the drops that wait for the end of their second',
+  nightlyOnly,
+  async (t) => {
+    const leader = await cluster.leader();
+    const onLeader = new Caller(leader.address, ops);
+    const onFollower = new Caller(
+      cluster.addresses.find((one) => one !== leader.address),
+      ops,
+    );
+    const drops: Record<string, (name: string) => Promise<string>> = {
+      route: (name) => onLeader.http(`v1/namespaces/${name}`, undefined, 'DELETE'),
+      forwarded: (name) => onFollower.http(`v1/namespaces/${name}`, undefined, 'DELETE'),
+      pragma: (name) => onFollower.http(name, 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT'),
+      command: (name) => onLeader.command('database', 'drop', name, '--yes'),
+      rename: (name) => onLeader.command('database', 'rename', name, 'handed-over'),
+    };
+    for (const name of Object.keys(drops)) await create(name);
+    const connection = await onLeader.connect(false);
+    t.teardown(() => connection.close());
+    const before = audited('database dropped').length;
+    await until(
+      () => Date.now() % 1000 < 200,
+      () => 'a second begins',
+    );
+    const outcomes = Object.entries(drops).map(([name, drop]) => drop(name));
+    await until(
+      () => audited('database dropped').length === before + outcomes.length,
+      () => 'the leader has proposed the drops',
+    );
+    await connection.ask({ kind: 'transfer', id: 0n }, 'empty');
+    t.match(await Promise.all(outcomes), [
+      /^200 {"totals":{/,
+      /^200 {"totals":{/,
+      /^200 /,
+      /^0 dropped/,
+      /^0 rename is now/,
+    ]);
+  },
+);
 
 t.test('a writer may create and copy with the commands, but not with the client', async (t) => {
   const writer = as(alice);
@@ -504,51 +509,55 @@ t.test('a rename leaves no copy of an import to the next tenant of the name', as
   t.match(await admin.http('v1/namespaces/.dqlited-import-shop/stats'), /^404/);
 });
 
-t.test('revocations and limits hold after a restart, and a restore to before them', async (t) => {
-  await create('tenant-late');
-  const late = tokenFor(['tenant-late']);
-  await admin.command('backup', 'snapshot');
-  const at = new Date().toISOString();
-  await manager.command('access', 'revoke', '--database', 'tenant-late');
-  ended.push([late, 'tenant-late']);
-  t.match(await admin.command('backup', 'snapshot'), /^0/);
-  t.strictSame(
-    cluster.nodes.flatMap(({ process }) => errorLines(process)),
-    [],
-  );
-  await cluster.kill();
-  await Promise.all(cluster.nodes.map((node) => cluster.start(node)));
-  for (const [token, name] of ended)
-    t.strictSame(await reads(token, name), everywhere('revoked'), name);
-  await cluster.kill();
+t.test(
+  'revocations and limits hold after a restart, and a restore to before them',
+  nightlyOnly,
+  async (t) => {
+    await create('tenant-late');
+    const late = tokenFor(['tenant-late']);
+    await admin.command('backup', 'snapshot');
+    const at = new Date().toISOString();
+    await manager.command('access', 'revoke', '--database', 'tenant-late');
+    ended.push([late, 'tenant-late']);
+    t.match(await admin.command('backup', 'snapshot'), /^0/);
+    t.strictSame(
+      cluster.nodes.flatMap(({ process }) => errorLines(process)),
+      [],
+    );
+    await cluster.kill();
+    await Promise.all(cluster.nodes.map((node) => cluster.start(node)));
+    for (const [token, name] of ended)
+      t.strictSame(await reads(token, name), everywhere('revoked'), name);
+    await cluster.kill();
 
-  const [{ address, process }] = cluster.nodes;
-  const restored = join(directory, 'restored');
-  const restore = [
-    'restore',
-    '--from',
-    archive,
-    '--at',
-    at,
-    '--address',
-    address,
-    '--servers',
-    address,
-    restored,
-  ];
-  t.match(await dqlited(restore), { code: 0 });
-  const server = await startDaemon({
-    directory: restored,
-    id: 'generated',
-    port: process.port,
-    flags,
-  });
-  t.teardown(() => server.kill());
-  for (const [token, name] of ended)
-    t.strictSame(await reads(token, name, [address]), ['revoked'], name);
-  t.strictSame(await reads(tokenFor(['tenant-late']), 'tenant-late', [address]), ['ok']);
-  t.match(
-    await as(tokenFor(['tenant-suspended'])).http('tenant-suspended', 'SELECT 1'),
-    'is suspended',
-  );
-});
+    const [{ address, process }] = cluster.nodes;
+    const restored = join(directory, 'restored');
+    const restore = [
+      'restore',
+      '--from',
+      archive,
+      '--at',
+      at,
+      '--address',
+      address,
+      '--servers',
+      address,
+      restored,
+    ];
+    t.match(await dqlited(restore), { code: 0 });
+    const server = await startDaemon({
+      directory: restored,
+      id: 'generated',
+      port: process.port,
+      flags,
+    });
+    t.teardown(() => server.kill());
+    for (const [token, name] of ended)
+      t.strictSame(await reads(token, name, [address]), ['revoked'], name);
+    t.strictSame(await reads(tokenFor(['tenant-late']), 'tenant-late', [address]), ['ok']);
+    t.match(
+      await as(tokenFor(['tenant-suspended'])).http('tenant-suspended', 'SELECT 1'),
+      'is suspended',
+    );
+  },
+);

@@ -1,7 +1,7 @@
 // Plan: long
 
 // Tries every action in every protocol, with every credential on every database, and compares the
-// outcome with a table of who may do what.
+// outcome with a table of who may do what. Only the nightly run tries every database in each case.
 
 import { once } from 'node:events';
 import { request } from 'node:http';
@@ -12,7 +12,7 @@ import type { Request } from '../../src/protocol/requests.ts';
 import type { Connection } from '../../src/wire/connection.ts';
 import { errorLines } from '../support/daemon.ts';
 import { execute } from '../support/libsql.ts';
-import { numberSetting, testSeed } from '../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { HranaSocket } from '../support/web-client.ts';
 import { alice, Caller, ops, signup, siteFlags, tokenFor } from './tenant-site.ts';
@@ -231,6 +231,14 @@ const stateOfAll = async () => {
 const before = await stateOfAll();
 const serversPerCase = numberSetting('SERVERS_PER_CASE', { short: 1, full: 1, nightly: 2 });
 let turn = testSeed;
+const nameStride = numberSetting('NAME_STRIDE', { short: 5, full: 5, nightly: 1 });
+let rotation = testSeed;
+
+/** Returns another tenant's database, and a share of the rest that changes with each call. */
+function nextNames(): string[] {
+  rotation++;
+  return names.filter((name, at) => name === 'tenant-b' || (at + rotation) % nameStride === 0);
+}
 
 for (const [who, [secret, may]] of Object.entries(credentials)) {
   t.test(`${who} reaches its own names, and no others`, async (t) => {
@@ -238,7 +246,7 @@ for (const [who, [secret, may]] of Object.entries(credentials)) {
     let count = 0;
     for (const [needed, ways] of Object.entries(actions) as [Level, Record<string, Attempt>][]) {
       for (const [way, attempt] of Object.entries(ways)) {
-        for (const name of names) {
+        for (const name of nextNames()) {
           const isNew = /create|fork|copy/.test(way);
           // A new name is `NAME-2`, which the manager's pattern covers even for `tenant`.
           const granted =
@@ -260,7 +268,7 @@ for (const [who, [secret, may]] of Object.entries(credentials)) {
 }
 
 t.test('copying, renaming and importing take nothing across the boundary', async (t) => {
-  for (const address of cluster.addresses) {
+  for (const address of sampleOf('BOUNDARY_SERVERS', cluster.addresses.toReversed(), 1)) {
     const [manager, writer] = [new Caller(address, signup), new Caller(address, alice)];
     const tenant = new Caller(address, tokenFor(['tenant-a', 'tenant-off', 'spare']));
     const attempts = [

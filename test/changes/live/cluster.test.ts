@@ -6,6 +6,7 @@ import { connect } from '../../../packages/client/src/index.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { packageModule } from '../../support/embedded.ts';
 import { outside } from '../../support/outside.ts';
+import { isNightly, nightlyOnly, numberSetting } from '../../support/settings.ts';
 import { metricOf, Subscriber } from '../../support/subscriber.ts';
 import { suspend } from '../../support/suspend.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
@@ -17,6 +18,7 @@ t.setTimeout(600_000);
 t.jobs = 2;
 
 const { startTestCluster } = await packageModule('testing');
+const writes = 2 * numberSetting('WRITES_BEFORE_KILL', { short: 5, full: 5, nightly: 15 });
 const counter = 'CREATE TABLE t (n); INSERT INTO t VALUES (0); CREATE TABLE other (x)';
 const lineOf = (n: number) => `{"rows":[{"n":${n}}]}`;
 
@@ -59,7 +61,7 @@ t.test('three servers', async (t) => {
   };
 
   await t.test('a new client of a shared query sees what was written just before', async (t) => {
-    for (let i = 0; i < 30; i++) {
+    for (let i = 0; i < writes; i++) {
       await increment();
       const client = await on(cluster.addresses[i % 3] ?? '');
       await client.until(/rows/);
@@ -123,8 +125,8 @@ t.test('three servers', async (t) => {
       );
     await untilSeen();
     const leader = await cluster.leader();
-    for (let i = 0; i < 30; i++) {
-      if (i === 15) await cluster.kill(leader);
+    for (let i = 0; i < writes; i++) {
+      if (i === writes / 2) await cluster.kill(leader);
       await increment();
     }
     await untilSeen();
@@ -139,38 +141,45 @@ t.test('three servers', async (t) => {
 });
 
 t.test('servers in processes', async (t) => {
-  const cluster = await TestCluster.of(t, 3, ['--standbys', '0']);
+  // Only tests of the nightly run need a follower.
+  const voter = isNightly ? 3 : 1;
+  const cluster = await TestCluster.of(t, voter, ['--voters', String(voter), '--standbys', '0']);
   const spare = await cluster.add();
   // Promote the spare temporarily, because it learns of the other members only by receiving the
   // log. The leader will demote it again.
   await cluster.members.assign(BigInt(spare.id), 'standby', AbortSignal.timeout(60_000));
-  await cluster.untilRoles({ voter: 3, spare: 1 });
+  await cluster.untilRoles({ voter, spare: 1 });
   const leader = await cluster.leader();
   const follower = cluster.nodes.find((node) => node !== leader && node !== spare) ?? leader;
   const run = (body: string) => ask(`http://${leader.address}/app`, { body });
   const on = ({ address }: { address: string }, sql: string) =>
     Subscriber.open(t, `http://${address}/app/live`, sql);
 
-  await t.test('a follower waits for the first write, and knows the pages', async (t) => {
-    const tables = await on(follower, 'SELECT count(*) AS n FROM sqlite_schema');
-    await run(counter);
-    await tables.until(lineOf(2));
-    const watched = await on(follower, 'SELECT n FROM t');
-    const other = await on(follower, 'SELECT count(*) AS n FROM other');
-    const runs = () => metricOf(follower.address, 'dqlited_live_query_runs_total');
-    const before = await runs();
-    for (let n = 1; n <= 10; n++) {
-      await run('INSERT INTO other VALUES (1)');
-      await other.until(lineOf(n));
-    }
-    // Each of the ten writes affects only one of the three live queries, so about 10 reruns are
-    // expected, versus 30 if every query reran each time. Accept fewer than 20, because a busy
-    // machine can cause a few extra ones.
-    t.ok((await runs()) - before < 20);
-    t.strictSame(watched.lines, [lineOf(0)]);
-  });
+  await t.test(
+    'a follower waits for the first write, and knows the pages',
+    nightlyOnly,
+    async (t) => {
+      const tables = await on(follower, 'SELECT count(*) AS n FROM sqlite_schema');
+      await run(counter);
+      await tables.until(lineOf(2));
+      const watched = await on(follower, 'SELECT n FROM t');
+      const other = await on(follower, 'SELECT count(*) AS n FROM other');
+      const runs = () => metricOf(follower.address, 'dqlited_live_query_runs_total');
+      const before = await runs();
+      for (let n = 1; n <= 10; n++) {
+        await run('INSERT INTO other VALUES (1)');
+        await other.until(lineOf(n));
+      }
+      // Each of the ten writes affects only one of the three live queries, so about 10 reruns are
+      // expected, versus 30 if every query reran each time. Accept fewer than 20, because a busy
+      // machine can cause a few extra ones.
+      t.ok((await runs()) - before < 20);
+      t.strictSame(watched.lines, [lineOf(0)]);
+    },
+  );
 
   await t.test('a spare, which gets no entries, asks the leader', async (t) => {
+    await run('CREATE TABLE IF NOT EXISTS t AS SELECT 0 AS n');
     const client = await on(spare, 'SELECT n FROM t');
     await run('UPDATE t SET n = 1');
     await client.until(lineOf(1));
@@ -197,7 +206,7 @@ t.test('servers in processes', async (t) => {
     t.equal(await second.ending(), 'NOT_FOUND');
   });
 
-  await t.test('our client leaves a server that has fallen silent', async (t) => {
+  await t.test('our client leaves a server that has fallen silent', nightlyOnly, async (t) => {
     const database = await connect({ servers: [follower.address], database: 'app' });
     t.teardown(() => database.close());
     const results = database.live('SELECT n FROM t');

@@ -9,6 +9,7 @@ import { allWell } from '../../support/acknowledgements.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { Load } from '../../support/load.ts';
+import { isNightly, nightlyOnly, numberSetting } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -19,8 +20,9 @@ const authority = await TestAuthority.create(join(directory, 'first'));
 const server = await authority.issue('server', true);
 const client = await authority.issue('shop', false);
 const dial = dialWithTls(dialWithNode, client.texts);
-/** The first test switches it to TLS. */
-const cluster = await TestCluster.of(t, 3);
+const tlsFlags = [...server.flags, '--statement-timeout', '5000', '--sql-threads', '0'];
+/** In the nightly run, the first test switches it to TLS. */
+const cluster = await (isNightly ? TestCluster.of(t, 3) : TestCluster.of(t, 3, tlsFlags, dial));
 
 /** Performs a rolling restart under load with these flags. */
 async function restartAll(load: Load, flags: readonly string[]): Promise<void> {
@@ -38,20 +40,24 @@ async function finish(t: Test, load: Load): Promise<void> {
   t.strictSame(await load.check(), allWell);
 }
 
-t.test('a cluster changes from plain text to TLS without a failed request', async (t) => {
-  const plain = await Load.start(cluster.addresses, 2, 'plain');
-  t.teardown(() => plain.close());
-  await restartAll(plain, [...server.flags, '--tls', 'optional']);
-  const secure = await Load.start(cluster.addresses, 2, 'secure', client.texts);
-  t.teardown(() => secure.close());
-  await finish(t, plain);
-  cluster.dial = dial;
-  await restartAll(secure, [...server.flags, '--statement-timeout', '5000', '--sql-threads', '0']);
-  await finish(t, secure);
-  const leader = await cluster.leader();
-  const { protection } = await cluster.status(leader);
-  t.equal(protection, 'TLS');
-});
+t.test(
+  'a cluster changes from plain text to TLS without a failed request',
+  nightlyOnly,
+  async (t) => {
+    const plain = await Load.start(cluster.addresses, 2, 'plain');
+    t.teardown(() => plain.close());
+    await restartAll(plain, [...server.flags, '--tls', 'optional']);
+    const secure = await Load.start(cluster.addresses, 2, 'secure', client.texts);
+    t.teardown(() => secure.close());
+    await finish(t, plain);
+    cluster.dial = dial;
+    await restartAll(secure, tlsFlags);
+    await finish(t, secure);
+    const leader = await cluster.leader();
+    const { protection } = await cluster.status(leader);
+    t.equal(protection, 'TLS');
+  },
+);
 
 t.test('a busy main thread does not disturb Raft over TLS', async (t) => {
   // Block the main thread for longer than the election timeout. Without SQL threads, a statement
@@ -73,7 +79,8 @@ t.test('a busy main thread does not disturb Raft over TLS', async (t) => {
   await t.test('nor do 64 clients that connect at once', async (t) => {
     const load = await Load.start(servers, 1, 'meanwhile', client.texts);
     t.teardown(() => load.close());
-    for (let round = 0; round < 5; round++) {
+    const rounds = numberSetting('HANDSHAKE_ROUNDS', { short: 1, full: 1, nightly: 5 });
+    for (let round = 0; round < rounds; round++) {
       const sockets = await Promise.all(
         Array.from({ length: 64 }, () => dialSocket(leader.address, undefined, dial)),
       );
