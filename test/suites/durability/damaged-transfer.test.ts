@@ -4,6 +4,7 @@ import { closeSync, openSync, readdirSync, readFileSync, writeSync } from 'node:
 import { join } from 'node:path';
 import t from 'tap';
 import { parseFileName } from '../../../src/storage/directory/file-names.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -22,10 +23,12 @@ function damage(path: string, bytes: Buffer): number {
   return count;
 }
 
-for (const [kind, more] of [
+const kinds = [
   ['snapshot', []],
   ['checkpoint', ['--memory', '16MiB']],
-]) {
+];
+
+for (const [kind, more] of sampleOf('DAMAGED_TRANSFERS', kinds, 1)) {
   t.test(`an idle leader repairs a ${kind} that a new member needs`, async (t) => {
     const cluster = await TestCluster.of(t, 3, [...flags, ...more]);
     const leader = await cluster.leader();

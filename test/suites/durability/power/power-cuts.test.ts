@@ -11,7 +11,7 @@ import { connectTo } from '../../../../src/runtime/native/endpoints.ts';
 import { diskBackends } from '../../../../src/storage/disk/open-disk.ts';
 import { daemonCommand } from '../../../support/daemon.ts';
 import { lastingPort, startServer } from '../../../support/server-process.ts';
-import { numberSetting, testSeed } from '../../../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../../../support/settings.ts';
 import { SqlConnection } from '../../../support/sql-connection.ts';
 import { until } from '../../../support/until.ts';
 import { fileSystems, VolatileDisk, volatileDiskMissing } from './volatile-disk.ts';
@@ -27,7 +27,7 @@ const flags = ['--memory', '2MiB', '--snapshot-threshold', '24', '--snapshot-tra
 const writers = 4;
 let destroyedSectors = 0;
 
-for (const fileSystem of fileSystems) {
+for (const fileSystem of sampleOf('POWER_FILE_SYSTEMS', fileSystems, 1)) {
   const options = { skip: volatileDiskMissing(fileSystem), timeout };
   t.test(`power cuts below ${fileSystem} lose no acknowledged write`, options, async (t) => {
     const { counts, faults } = await cutRepeatedly(t, fileSystem, cuts);
