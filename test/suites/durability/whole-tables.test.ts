@@ -10,7 +10,7 @@ import { changeWholeTables } from './whole-tables.ts';
 // `bench/whole-tables.ts` runs the same scenario at any database size, and prints each statement's
 // resource usage.
 const kills = numberSetting('WHOLE_KILLS', 1);
-const megabytes = numberSetting('WHOLE_MEGABYTES', { short: 10, full: 10, nightly: 20 });
+const megabytes = numberSetting('WHOLE_MEGABYTES', { short: 3, full: 3, nightly: 20 });
 const seed = testSeed;
 
 t.setTimeout(300_000);
