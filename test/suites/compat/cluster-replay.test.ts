@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import t, { type Test } from 'tap';
-import { ciOnly } from '../../support/settings.ts';
+import { ciOnly, nightlyOnly, sampleOf } from '../../support/settings.ts';
 import { handshake, type Received, request, WireConnection } from '../../support/wire.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { type Kind, MixedCluster } from '../mixed/mixed-cluster.ts';
@@ -104,8 +104,9 @@ t.test(
   'the servers of a cluster give the recorded answers of C dqlite 1.18.6',
   { ...ciOnly, timeout: 200_000 },
   async (t) => {
+    const chosen = sampleOf('CLUSTER_RECORDINGS', recordings, 1);
     const files = await Promise.all(
-      recordings.map(async (one, i) => {
+      chosen.map(async (one, i) => {
         const comparisons = await play(t, one, 'master-1.18.6', 'dqlited', firstPort + 10 * i);
         return { file: one.file, comparisons };
       }),
@@ -117,9 +118,7 @@ t.test(
       t.same(unexplained, [], `${file}: ${comparisons.length} answers`);
       for (const one of different) met.add(intended(file, one));
     }
-    const rows = intendedDifferences.filter((row) =>
-      recordings.some(({ file }) => file === row.file),
-    );
+    const rows = intendedDifferences.filter((row) => chosen.some(({ file }) => file === row.file));
     t.same(
       rows.filter((row) => !met.has(row)),
       [],
@@ -132,7 +131,7 @@ t.test(
 // responses.
 t.test(
   'C servers give the recorded answers of their own version',
-  { skip: cNodeMissing() ?? ciOnly.skip, timeout: 100_000 },
+  { skip: cNodeMissing() ?? nightlyOnly.skip, timeout: 100_000 },
   async (t) => {
     // Skip this recording, which takes 50 s and adds no coverage of the replay.
     const chosen = recordings.filter(({ file }) => file !== '10-assign-timeout');

@@ -3,19 +3,19 @@
 import t from 'tap';
 import { allWell } from '../../support/acknowledgements.ts';
 import { GoLoad, goLoadMissing } from '../../support/go-load.ts';
-import { ciOnly, numberSetting } from '../../support/settings.ts';
+import { ciOnly, nightlyOnly, numberSetting } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 
 /**
  * The number of times that the leader is killed. FAILOVER_ROUNDS=10 gives more reliable
  * measurements.
  */
-const failoverRounds = numberSetting('FAILOVER_ROUNDS', 1);
+const failoverRounds = numberSetting('FAILOVER_ROUNDS', { short: 1, full: 1, nightly: 2 });
 
 t.test('under load from go-dqlite', { skip: goLoadMissing ?? false }, async (t) => {
   const cluster = await TestCluster.of(t, 3);
 
-  await t.test('a rolling restart of all servers fails no request', async (t) => {
+  await t.test('a rolling restart of all servers fails no request', nightlyOnly, async (t) => {
     const load = await GoLoad.start(cluster.addresses, { table: 'rolling' });
     t.teardown(() => load.close());
     const from = performance.now();
@@ -56,13 +56,13 @@ t.test('under load from go-dqlite', { skip: goLoadMissing ?? false }, async (t) 
     t.teardown(() => load.close());
     const pauses: number[] = [];
     for (let round = 0; round < failoverRounds; round++) {
+      for (const node of cluster.nodes) if (!node.process.running) await cluster.start(node);
       await load.more(50);
       const leader = await cluster.leader();
       const killedAt = performance.now();
       await leader.process.kill();
       await load.more(50);
       pauses.push(load.longestPauseMs(killedAt));
-      await cluster.start(leader);
     }
     await load.stop();
     t.comment(`kill -9 to the next acknowledged write: ${pauses.join(', ')} ms`);

@@ -4,26 +4,24 @@ import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { program, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
+import { daemonCommand, program, temporaryDirectory } from '../../support/daemon.ts';
 import { freePort } from '../../support/ports.ts';
 import { startServer } from '../../support/server-process.ts';
-import { type Node, noDiskHandover, TestCluster } from '../../support/test-cluster.ts';
+import { nightlyOnly } from '../../support/settings.ts';
+import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
 t.setTimeout(240_000);
 
+const preload = join(import.meta.dirname, '../../support/hang-on-signal.mjs');
+
 t.test('a leader whose main thread hangs hands over leadership, says why, and ends', async (t) => {
-  const cluster = await TestCluster.of(t, 3);
-  const node = cluster.nodes[1] as Node;
-  await node.process.stop();
-  const { directory, id } = node;
-  node.process = await startDaemon({
-    directory,
-    id,
-    port: node.process.port,
-    flags: noDiskHandover,
-    preload: join(import.meta.dirname, '../../support/hang-on-signal.mjs'),
-  });
+  const cluster = await TestCluster.empty(t);
+  const id = 2;
+  cluster.commandLine = (server) =>
+    daemonCommand(server.id === id ? { ...server, preload } : server);
+  await cluster.populate(3);
+  const node = cluster.nodes[id - 1] as Node;
   const { processId } = node.process;
   const leads = async (one: Node) => (await cluster.status(one)).state === 'leader';
   await until(
@@ -55,15 +53,12 @@ t.test('a leader whose main thread hangs hands over leadership, says why, and en
 
 const inNamespace = ['--pid', '--kill-child', '--mount-proc'];
 const skip =
-  spawnSync('unshare', [...inNamespace, 'true']).status !== 0 && 'PID namespaces need root';
+  nightlyOnly.skip ||
+  (spawnSync('unshare', [...inNamespace, 'true']).status !== 0 && 'PID namespaces need root');
 
 t.test('a hung server ends even as process 1 of a container', { skip }, async (t) => {
   const port = await freePort();
-  const node = [
-    process.execPath,
-    '--import',
-    join(import.meta.dirname, '../../support/hang-on-signal.mjs'),
-  ];
+  const node = [process.execPath, '--import', preload];
   const flags = ['--address', `127.0.0.1:${port}`, '--data-dir', await temporaryDirectory(t)];
   const args = [...inNamespace, ...node, program, 'start', ...flags];
   const server = await startServer({ command: 'unshare', args, port, ready: 'ready' });

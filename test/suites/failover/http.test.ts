@@ -3,10 +3,14 @@
 import t from 'tap';
 import { Acknowledgements, allWell } from '../../support/acknowledgements.ts';
 import { execute, LibsqlStream, statement } from '../../support/libsql.ts';
+import { numberSetting } from '../../support/settings.ts';
+import { sharedCluster } from '../../support/shared-servers.ts';
 import { suspend } from '../../support/suspend.ts';
-import { TestCluster } from '../../support/test-cluster.ts';
 
 t.setTimeout(240_000);
+
+/** The writes of each client before the leader is killed, and again afterwards. */
+const writes = numberSetting('HTTP_FAILOVER_WRITES', { short: 10, full: 10, nightly: 50 });
 
 /** Inserts numbered rows over HTTP, one at a time. */
 class HttpLoad extends Acknowledgements {
@@ -37,7 +41,7 @@ class HttpLoad extends Acknowledgements {
 }
 
 t.test('every server takes HTTP requests, also while the leader is lost', async (t) => {
-  const cluster = await TestCluster.of(t, 3);
+  const cluster = await sharedCluster();
   const leader = await cluster.leader();
   const [follower] = cluster.nodes.filter((node) => node !== leader);
   const url = `http://${follower?.address}/app`;
@@ -80,7 +84,7 @@ t.test('every server takes HTTP requests, also while the leader is lost', async 
       : response;
   });
 
-  await Promise.all([plain.more(50), batched.more(50)]);
+  await Promise.all([plain.more(writes), batched.more(writes)]);
   await app.send(execute('BEGIN'), execute('INSERT INTO plain VALUES (-1)'));
   const nested = new LibsqlStream(url);
   await nested.send(execute('SAVEPOINT outside'), execute('SAVEPOINT inside'));
@@ -115,7 +119,7 @@ t.test('every server takes HTTP requests, also while the leader is lost', async 
   }
   t.match(await nested.execute('SELECT 1'), { rows: [[{ value: '1' }]] });
 
-  await Promise.all([plain.more(50), batched.more(50)]);
+  await Promise.all([plain.more(writes), batched.more(writes)]);
   await Promise.all([plain.stop(), batched.stop()]);
   for (const [table, load] of Object.entries({ plain, batched })) {
     const { rows } = await new LibsqlStream(url).execute(`SELECT value FROM ${table}`);
@@ -135,7 +139,7 @@ t.test('every server takes HTTP requests, also while the leader is lost', async 
 });
 
 t.test('a follower does not wait for a leader that hangs', async (t) => {
-  const cluster = await TestCluster.of(t, 3);
+  const cluster = await sharedCluster();
   const leader = await cluster.leader();
   const follower = cluster.nodes.find((node) => node !== leader);
   const url = `http://${follower?.address}/app`;

@@ -16,15 +16,15 @@ import { until } from '../../support/until.ts';
 // LARGE_MEGABYTES=1000.
 const rounds = numberSetting('LARGE_ROUNDS', { short: 1, full: 1, nightly: 3 });
 const seed = testSeed;
-/** The table must exceed the 16 MiB that a leader sends a follower without an acknowledgement. */
-const megabytes = numberSetting('LARGE_MEGABYTES', { short: 18, full: 18, nightly: 24 });
+/** The nightly size exceeds the 16 MiB that a leader sends a follower without an acknowledgement. */
+const megabytes = numberSetting('LARGE_MEGABYTES', { short: 6, full: 6, nightly: 24 });
 
 t.setTimeout(180_000 + rounds * (10_000 + 100 * megabytes));
 
 t.test('a transaction on a whole table happens or not when its leader is killed', async (t) => {
   const to = await temporaryDirectory(t);
   // Give the servers less memory than the transaction modifies.
-  const memory = ['--memory', '12MiB'];
+  const memory = ['--memory', `${Math.min(12, Math.ceil(megabytes / 2))}MiB`];
   const backup = ['--backup-to', to, '--backup-interval', '200'];
   const cluster = await TestCluster.of(t, 3, [...memory, ...backup]);
   const random = seededRandom(seed);

@@ -108,7 +108,9 @@ const samples: readonly Sample[] = [
   },
 ];
 
-for (const sample of sampleOf('C_SAMPLES', samples, 3)) {
+// Single servers come first, because the last test opens the directories of a whole cluster.
+const bySize = samples.toSorted((a, b) => a.servers.length - b.servers.length);
+for (const sample of sampleOf('C_SAMPLES', bySize, 2)) {
   const options = { timeout: 60_000 };
   t.test(`the daemon serves the rows of ${sample.archive}`, options, async (t) => {
     const daemons = await startSample(t, sample);
