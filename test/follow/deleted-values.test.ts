@@ -16,7 +16,7 @@ import {
   setUpDeletions,
 } from '../support/deletions.ts';
 import { sqlite } from '../support/native-sqlite.ts';
-import { numberSetting, testSeed } from '../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { startFollowing, untilCurrent } from './following.ts';
 
@@ -51,7 +51,7 @@ async function checkpointed(path: string): Promise<Buffer> {
   return readFileSync(path);
 }
 
-for (const [at, mode] of autoVacuumModes.entries()) {
+for (const [at, mode] of sampleOf('VACUUM_MODES', [...autoVacuumModes.entries()], 1)) {
   t.test(
     `a followed file equals every other copy, and none has deleted values: ${mode}`,
     async (t) => {

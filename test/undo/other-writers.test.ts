@@ -7,6 +7,7 @@ import { maxNotedRanges } from '../../src/undo/recording/reuse-note.ts';
 import { dqlited } from '../support/command-line.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { sqlite } from '../support/native-sqlite.ts';
+import { nightlyOnly, sampleOf } from '../support/settings.ts';
 import { siteFor } from './site.ts';
 
 t.setTimeout(600_000);
@@ -49,26 +50,30 @@ t.test('the rows of a range return as they were when they were deleted', async (
   t.equal(await rowsOf('range'), '1|10 2|520 3|30');
 });
 
-t.test('--kind update reverses a REPLACE as 0.5.0 did, and counts its row once', async (t) => {
-  const replace = 'REPLACE INTO t VALUES (1, 0)';
-  for (const [database, mistake, expected] of [
-    ['replacing', `${replace}; REPLACE INTO t VALUES (2, 0)`, '1|10 2|20'],
-    ['updating', `${replace}; UPDATE t SET v = 0 WHERE id = 2`, '1|10 2|20'],
-  ]) {
-    const range = await mistaken(database, accounts, mistake);
-    t.match(await undo(database, range, '--yes', '--kind', 'update'), {
-      code: 0,
-      err: /t: restore (2 replaced rows|1 replaced row, revert 1 updated row)\n/,
+t.test(
+  '--kind update reverses a REPLACE as 0.5.0 did, and counts its row once',
+  nightlyOnly,
+  async (t) => {
+    const replace = 'REPLACE INTO t VALUES (1, 0)';
+    for (const [database, mistake, expected] of [
+      ['replacing', `${replace}; REPLACE INTO t VALUES (2, 0)`, '1|10 2|20'],
+      ['updating', `${replace}; UPDATE t SET v = 0 WHERE id = 2`, '1|10 2|20'],
+    ]) {
+      const range = await mistaken(database, accounts, mistake);
+      t.match(await undo(database, range, '--yes', '--kind', 'update'), {
+        code: 0,
+        err: /t: restore (2 replaced rows|1 replaced row, revert 1 updated row)\n/,
+      });
+      t.equal(await rowsOf(database), expected);
+    }
+    const family = `${accounts}; CREATE TABLE c (t REFERENCES t)`;
+    const id = await mistaken('adopting', family, replace, 'INSERT INTO c VALUES (1)');
+    t.match(await undo('adopting', id, '--yes', '--kind', 'update'), {
+      code: 1,
+      err: /rows of c refer/,
     });
-    t.equal(await rowsOf(database), expected);
-  }
-  const family = `${accounts}; CREATE TABLE c (t REFERENCES t)`;
-  const id = await mistaken('adopting', family, replace, 'INSERT INTO c VALUES (1)');
-  t.match(await undo('adopting', id, '--yes', '--kind', 'update'), {
-    code: 1,
-    err: /rows of c refer/,
-  });
-});
+  },
+);
 
 t.test('a row that looks untouched again is a later write, up to the last moment', async (t) => {
   const id = await mistaken('again', accounts, 'UPDATE t SET v = 0');
@@ -187,7 +192,11 @@ t.test('skipping loses no moved row, and refuses if it may double one', async (t
     ['UPDATE t SET id = id - 1', 'INSERT INTO t VALUES (2, 99)', '0|10 1|20 2|99', '', 3],
     ['UPDATE OR REPLACE t SET id = 2, v = 11 WHERE id = 1', reuse, '1|99 2|11', '', 2],
   ];
-  for (const [at, [mistake, later, rows, old, left, warns = false]] of cases.entries()) {
+  for (const [at, [mistake, later, rows, old, left, warns = false]] of sampleOf(
+    'MOVES',
+    [...cases.entries()],
+    3,
+  )) {
     const name = `moved${at}`;
     const id = await mistaken(name, setup, `BEGIN; ${mistake}; COMMIT`, later);
     const err = new RegExp(`(for|left) ${left} row`);
@@ -206,7 +215,7 @@ t.test('skipping loses no moved row, and refuses if it may double one', async (t
 
 t.test('no child goes to another parent, whatever foreign-keys is set to', async (t) => {
   const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, parent REFERENCES t); INSERT INTO c VALUES (1, 1), (2, 2)`;
-  for (const mode of ['on', 'off']) {
+  for (const mode of sampleOf('KEY_MODES', ['off', 'on'], 1)) {
     for (const [at, mistake] of ['DELETE FROM c; DELETE FROM t', 'DELETE FROM c'].entries()) {
       const name = `family_${mode}${at}`;
       const id = await mistaken(
@@ -244,7 +253,7 @@ t.test('a script knows the conflicts that only the history shows', async (t) => 
   t.strictSame(run(out), [0, '0\n20\n']);
 });
 
-t.test('other clients write while the rows are uploaded', async (t) => {
+t.test('other clients write while the rows are uploaded', nightlyOnly, async (t) => {
   const setup = `CREATE TABLE log (a); CREATE TABLE t (id INTEGER PRIMARY KEY, v);
     INSERT INTO t SELECT value, iif(value = 900, 'halfway', zeroblob(iif(value % 950 = 1, 1200000, 500))) FROM generate_series(1, 1000)`;
   for (const mode of ['serial', 'concurrent']) {
@@ -319,7 +328,7 @@ t.test('a row that one transaction recreates is a later write, and no other row 
       .map((write, w) => ({ name: `é${s}${w}`, shape, write })),
   );
   const each = (make) => cases.map((one) => make(one).replaceAll('@', one.name)).join(';');
-  for (const begin of ['BEGIN', 'BEGIN CONCURRENT']) {
+  for (const begin of sampleOf('BEGINS', ['BEGIN', 'BEGIN CONCURRENT'], 1)) {
     const name = begin.replace(' ', '_');
     const id = await mistaken(
       name,
@@ -351,7 +360,7 @@ t.test('a table that one transaction empties and refills holds later writes', as
     // This one runs on an SQL thread, spans several log entries, and has too many ids to list.
     `DELETE FROM t; ${refill}; INSERT INTO t SELECT 2 * value, zeroblob(400) FROM generate_series(2, ${maxNotedRanges + 9})`,
   ];
-  for (const [at, write] of writes.entries()) {
+  for (const [at, write] of sampleOf('REFILLS', [...writes.entries()], 1)) {
     const id = await mistaken(
       `refilled${at}`,
       accounts,
@@ -393,7 +402,11 @@ t.test(
         { code: 1, err: /reused \(commit \d+\)/ },
       ],
     ];
-    for (const [at, [earlier, mistake, later, result]] of cases.entries()) {
+    for (const [at, [earlier, mistake, later, result]] of sampleOf(
+      'PASSED_IDS',
+      [...cases.entries()],
+      3,
+    )) {
       const id = await mistaken(`passed${at}`, `${setup}; ${earlier}`, mistake, later);
       t.match(await undo(`passed${at}`, id, '--yes'), result, `${mistake}, then ${later}`);
     }
@@ -404,7 +417,7 @@ t.test(
   },
 );
 
-t.test('an undo brings back the very row that it restores or updates', async (t) => {
+t.test('an undo brings back the very row that it restores or updates', nightlyOnly, async (t) => {
   const setup = `CREATE TABLE t (id INTEGER PRIMARY KEY, v UNIQUE, w); INSERT INTO t VALUES (1, 10, 0);
     CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t); INSERT INTO c VALUES (7, 1)`;
   await sql('stack', setup);
@@ -442,7 +455,7 @@ t.test('a moved row is not doubled if another table has the same values', async 
   t.equal(await rowsOf('twins'), '2|20 11|11');
 });
 
-t.test('a chain of shifted ids is skipped at once', async (t) => {
+t.test('a chain of shifted ids is skipped at once', nightlyOnly, async (t) => {
   const setup = `${accounts}; INSERT INTO t SELECT value, -value FROM generate_series(3, 400); CREATE UNIQUE INDEX v ON t (v);
     CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t ON UPDATE CASCADE); INSERT INTO c SELECT id, id FROM t`;
   const id = await mistaken('chain', setup, 'UPDATE t SET id = id - 1');
@@ -482,25 +495,29 @@ t.test('a REPLACE that is rolled back recreates no row', async (t) => {
   ]);
 });
 
-t.test('history counts the recreated rows of a large table, even unchanged ones', async (t) => {
-  for (const [at, shape] of ['', 'WITHOUT ROWID'].entries()) {
-    const count = maxNotedRanges + 9;
-    await sql(
-      `large${at}`,
-      `CREATE TABLE t (id INTEGER PRIMARY KEY, v) ${shape}; INSERT INTO t SELECT value, 5 FROM generate_series(1, ${2 * count})`,
-    );
-    const listed = await commits(
-      `large${at}`,
-      'REPLACE INTO t SELECT * FROM t WHERE id % 1000 = 0; REPLACE INTO t SELECT id, 6 FROM t WHERE id % 2',
-    );
-    t.strictSame(
-      listed.map(({ tables }) => tables.t),
-      [20, count].map((rows) => ({ inserted: rows, updated: 0, deleted: rows })),
-    );
-  }
-});
+t.test(
+  'history counts the recreated rows of a large table, even unchanged ones',
+  nightlyOnly,
+  async (t) => {
+    for (const [at, shape] of ['', 'WITHOUT ROWID'].entries()) {
+      const count = maxNotedRanges + 9;
+      await sql(
+        `large${at}`,
+        `CREATE TABLE t (id INTEGER PRIMARY KEY, v) ${shape}; INSERT INTO t SELECT value, 5 FROM generate_series(1, ${2 * count})`,
+      );
+      const listed = await commits(
+        `large${at}`,
+        'REPLACE INTO t SELECT * FROM t WHERE id % 1000 = 0; REPLACE INTO t SELECT id, 6 FROM t WHERE id % 2',
+      );
+      t.strictSame(
+        listed.map(({ tables }) => tables.t),
+        [20, count].map((rows) => ({ inserted: rows, updated: 0, deleted: rows })),
+      );
+    }
+  },
+);
 
-t.test('a refusal that a reader can foresee needs no write lock', async (t) => {
+t.test('a refusal that a reader can foresee needs no write lock', nightlyOnly, async (t) => {
   const setup = `${accounts}; INSERT INTO t SELECT value, 1 FROM generate_series(3, 5000)`;
   const cases = [
     ['UPDATE t SET v = 0', 'DELETE FROM t WHERE id = 1', /deleted since/],
@@ -521,16 +538,20 @@ t.test('a refusal that a reader can foresee needs no write lock', async (t) => {
   }
 });
 
-t.test('a child is skipped with a true reason if two deleted parents had its key', async (t) => {
-  const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t ON DELETE CASCADE)`;
-  const remove = 'DELETE FROM t WHERE id = 2';
-  const range = await mistaken(
-    'twice',
-    setup,
-    `${remove}; INSERT INTO t VALUES (2, 99); INSERT INTO c VALUES (7, 2); ${remove}`,
-  );
-  t.match(await undo('twice', range, '--yes', '--kind', 'delete', '--skip-conflicts'), {
-    code: 0,
-    err: /c \(id = 7\): its parent row in t is in doubt/,
-  });
-});
+t.test(
+  'a child is skipped with a true reason if two deleted parents had its key',
+  nightlyOnly,
+  async (t) => {
+    const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t ON DELETE CASCADE)`;
+    const remove = 'DELETE FROM t WHERE id = 2';
+    const range = await mistaken(
+      'twice',
+      setup,
+      `${remove}; INSERT INTO t VALUES (2, 99); INSERT INTO c VALUES (7, 2); ${remove}`,
+    );
+    t.match(await undo('twice', range, '--yes', '--kind', 'delete', '--skip-conflicts'), {
+      code: 0,
+      err: /c \(id = 7\): its parent row in t is in doubt/,
+    });
+  },
+);
