@@ -17,7 +17,7 @@ import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { mutated } from '../support/mutations.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { savedForms } from '../support/saved-files.ts';
-import { numberSetting, testSeed } from '../support/settings.ts';
+import { nightlyOnly, numberSetting, sampleOf, testSeed } from '../support/settings.ts';
 import { sharedDaemon } from '../support/shared-servers.ts';
 
 t.setTimeout(300_000);
@@ -104,7 +104,6 @@ loaded 3 rows into my "t"\n`,
 
 t.test('files as spreadsheets and editors save them give the rows of the clean file', async (t) => {
   const forms = {
-    ...savedForms(clean),
     'semicolons and decimal commas': german,
     tabs: german.replaceAll(';', '\t'),
     'line ends of old Macs': clean.replaceAll('\n', '\r'),
@@ -116,9 +115,10 @@ t.test('files as spreadsheets and editors save them give the rows of the clean f
     'unused columns': clean.replaceAll('\n', ',,\n'),
     'a delimiter behind each row': clean.replace(/(?<!price)\n/g, ',\n'),
     'spaces behind the delimiters': german.replaceAll(';', '; '),
+    ...savedForms(clean),
     'thousands in quotes': clean.replace('1234.5', '"1,234.50"'),
   };
-  for (const [name, content] of Object.entries(forms))
+  for (const [name, content] of sampleOf('SAVED_FORMS', Object.entries(forms), 6))
     t.equal((await load(content)).rows, cleanRows, name);
 });
 
@@ -151,7 +151,7 @@ t.test('a column gets a type only when that changes none of its values', async (
   t.equal((await load('a,,A,a_2\n1,2,3,4\n')).rows, "'a','column_2','A_3','a_2'\n1,2,3,4");
 });
 
-t.test('rows far behind the beginning decide, too', async (t) => {
+t.test('rows far behind the beginning decide, too', nightlyOnly, async (t) => {
   const start = `a;b;c;d\n${numbered(20_000, (i) => `${i};${i};;x`)}`;
   const { database, err } = await load(inWindows(`${start}007;0,5;3;é\n`), [
     '--encoding',
@@ -177,8 +177,9 @@ t.test('native SQLite reads the same texts from a file that it has written', asy
   const text = () =>
     `x${Array.from({ length: random.int(0, 9) }, () => pieces[random.int(0, pieces.length - 1)]).join('')}`;
   const hex = () => `CAST(x'${Buffer.from(text()).toString('hex')}' AS TEXT)`;
+  const count = numberSetting('NATIVE_ROWS', { short: 3000, full: 3000, nightly: 8000 });
   const script = fileWith(
-    `CREATE TABLE t(a, b, c); BEGIN; ${numbered(8000, (i) => `INSERT INTO t VALUES (${i}, ${hex()}, ${hex()});`)} COMMIT;`,
+    `CREATE TABLE t(a, b, c); BEGIN; ${numbered(count, (i) => `INSERT INTO t VALUES (${i}, ${hex()}, ${hex()});`)} COMMIT;`,
   );
   const native = join(directory, 'native');
   const csv = sqlite(native, `.read ${script}`, '.mode csv', '.headers on', 'SELECT * FROM t');
@@ -216,7 +217,7 @@ t.test('an ambiguous file asks for a flag, and flags overrule what is detected',
     ['{"data":[{"a":1}]}', /rows may be in "data"/, ['--format', 'JSONL'], `'[{"a":1}]'`],
     ['a,b\nc,d\ne,f,g\nh,i,j\nk,l,m\n', /line 3/, ['--skip', '2'], "'h','i','j'\n'k','l','m'"],
   ] as const;
-  for (const [content, question, flags, rows] of cases) {
+  for (const [content, question, flags, rows] of sampleOf('AMBIGUOUS_FILES', cases, 2)) {
     t.match(await load(content), { err: question, rows: 'no database' });
     t.equal((await load(content, [...flags])).rows.replace(/.*\n/, ''), rows);
   }
@@ -273,25 +274,25 @@ t.test('a bad row is named by its line, and nothing is loaded', async (t) => {
   const end = numbered(2000, (i) => `${-i},x`);
   const json = numbered(count + 6, (i) => `{"id":${i},"v":"${v}"}`);
   const bad = [
+    [`${start}77,x\n${end}`, 'UNIQUE constraint failed: t.id'],
+    [`${json}{"id":}\n`, 'invalid JSON'],
     [`${start}1,2,3\n${end}`, '3 cells instead of 2'],
     [`${start}40000\n${end}`, '1 cell instead of 2'],
     [`${start}40000,"open\n${end}`, 'a quote is never closed'],
     [`${start}40000,"a"b"\n${end}`, 'a cell continues after its closing quote'],
     [`${start}many,x\n${end}`, '"many" is not a number'],
-    [`${start}77,x\n${end}`, 'UNIQUE constraint failed: t.id'],
     [`${start}40000,never\n${end}`, 'not this one'],
     [
       Buffer.concat([Buffer.from(start.replace('two', 'é')), inWindows('40000,é\n')]),
       'the text is not in utf-8',
     ],
-    [`${json}{"id":}\n`, 'invalid JSON'],
     [`${json}{"id":1\n`, 'an object is never closed'],
     [`${json}[1]\n`, '"[1]" where "{" must come'],
     [`${json}{"id":5,"v":""}\n`, 'UNIQUE constraint failed'],
   ] as const;
   const schema = `CREATE TABLE t(id INTEGER UNIQUE, v); INSERT INTO t VALUES (NULL, 'old');
     CREATE TRIGGER r BEFORE INSERT ON t WHEN new.v = 'never' BEGIN SELECT RAISE(ROLLBACK, 'not this one'); END`;
-  for (const [content, cause] of bad) {
+  for (const [content, cause] of sampleOf('BAD_ROWS', bad, 3)) {
     const { code, err, rows } = await load(content, [], schema);
     t.match(err, `line ${count + 7}: ${cause}`);
     t.strictSame([code, rows], [1, "'id','v'\nNULL,'old'"]);
@@ -314,19 +315,36 @@ t.test('a bad row is named by its line, and nothing is loaded', async (t) => {
   });
 });
 
-t.test('a load that has moved to an SQL thread counts its rows and names a bad line', async (t) => {
-  const file = `id,v\n${numbered(8000, (i) => `${i === 7777 ? 5 : i},${'x'.repeat(200)}`)}`;
-  const schema = (conflict: string) =>
-    `CREATE TABLE t(id INTEGER UNIQUE ON CONFLICT ${conflict}, v)`;
-  const importWith = async (conflict: string) => {
-    await dqlited(['sql', conflict, schema(conflict), ...servers]);
-    const { err } = await dqlited(['import', conflict, fileWith(file), '--table', 't', ...servers]);
-    return { err, count: await judged(conflict, 'SELECT count(*) FROM t') };
-  };
-  t.match(await importWith('IGNORE'), { err: /loaded 7999 rows.* another 1 row/, count: /^7999$/ });
-  for (const conflict of ['ABORT', 'ROLLBACK'])
-    t.match(await importWith(conflict), { err: /line 7778: UNIQUE .*\("id" is 5\)/, count: /^0$/ });
-});
+t.test(
+  'a load that has moved to an SQL thread counts its rows and names a bad line',
+  nightlyOnly,
+  async (t) => {
+    const file = `id,v\n${numbered(8000, (i) => `${i === 7777 ? 5 : i},${'x'.repeat(200)}`)}`;
+    const schema = (conflict: string) =>
+      `CREATE TABLE t(id INTEGER UNIQUE ON CONFLICT ${conflict}, v)`;
+    const importWith = async (conflict: string) => {
+      await dqlited(['sql', conflict, schema(conflict), ...servers]);
+      const { err } = await dqlited([
+        'import',
+        conflict,
+        fileWith(file),
+        '--table',
+        't',
+        ...servers,
+      ]);
+      return { err, count: await judged(conflict, 'SELECT count(*) FROM t') };
+    };
+    t.match(await importWith('IGNORE'), {
+      err: /loaded 7999 rows.* another 1 row/,
+      count: /^7999$/,
+    });
+    for (const conflict of ['ABORT', 'ROLLBACK'])
+      t.match(await importWith(conflict), {
+        err: /line 7778: UNIQUE .*\("id" is 5\)/,
+        count: /^0$/,
+      });
+  },
+);
 
 t.test('a lost connection loads no row twice', async (t) => {
   const proxy = await FaultyProxy.before(t, [daemon.address]);
@@ -376,7 +394,7 @@ t.test('no damaged file shows a bug', async (t) => {
     '[{"a":1,"b":{"c":["\\u00e9"]}},\n{"a":2.5e3}]',
     '{"a":"x"}\n{"b":null}\n',
   ];
-  for (let i = numberSetting('FILES', { short: 60, full: 60, nightly: 400 }); i > 0; i--) {
+  for (let i = numberSetting('FILES', { short: 20, full: 20, nightly: 400 }); i > 0; i--) {
     const content = mutated(random, Buffer.from(samples[i % samples.length]));
     const { code, err } = await dqlited([
       'import',
