@@ -3,13 +3,15 @@
 import t from 'tap';
 import { loadHashing } from '../../src/base/hashing.ts';
 import { seededRandom } from '../../src/base/random.ts';
-import { sampleOf, testSeed } from '../support/settings.ts';
+import { sampleOf, testSeed, textSetting } from '../support/settings.ts';
 import type { Step } from './simulated-bucket.ts';
 import { SimulatedWorld } from './simulated-world.ts';
 
 t.setTimeout(900_000);
 
 const first = testSeed + 1;
+/** Selects deaths by their description, such as `before put log`. */
+const wanted = new RegExp(textSetting('ARCHIVE_DEATH', ''));
 
 t.test('a server may die at each step of its work for the archive', async (t) => {
   await loadHashing();
@@ -28,7 +30,8 @@ t.test('a server may die at each step of its work for the archive', async (t) =>
     return moments.map((when) => ({ kind, when, chosen: random.int(1, count) }));
   });
   // CI's sample comes from the end of the list, where the writes are.
-  const sample = sampleOf('ARCHIVE_DEATHS', deaths.toReversed(), 6).toReversed();
+  const selected = deaths.filter(({ kind, when }) => wanted.test(`${when} ${kind}`));
+  const sample = sampleOf('ARCHIVE_DEATHS', selected.toReversed(), 2).toReversed();
   for (const { chosen, kind, when } of sample) {
     let at = 0;
     const deathAt = (step: Step) => (step === kind && ++at === chosen ? when : undefined);

@@ -7,6 +7,8 @@ import type { Plantable } from '../suites/sim/planted-bug.ts';
 interface ArchiveBug extends Plantable {
   readonly test: 'continuity' | 'deaths' | 'simulation';
   readonly seed?: number;
+  /** The death that finds it, so that deaths.test.ts need not try the others first. */
+  readonly death?: string;
   /** The message of the check that must fail. */
   readonly fails: RegExp;
 }
@@ -27,6 +29,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     why: 'a server that dies in between leaves a gap in the log',
     test: 'deaths',
     seed: 1,
+    death: 'remove log',
     fails: /the archive is missing the writes/,
   },
   'a piece counts as stored before the bucket has it': {
