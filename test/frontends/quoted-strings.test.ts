@@ -10,6 +10,7 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { ask, execute, LibsqlStream, post } from '../support/libsql.ts';
 import { releases } from '../support/releases.ts';
+import { nightlyOnly, sampleOf } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { handshake, request, WireConnection } from '../support/wire.ts';
@@ -175,13 +176,17 @@ t.test('a pragma overrides the rule for its connection, on every thread', async 
   }
 });
 
-t.test('--no-double-quoted-strings applies to every driver, and imported views work', async (t) => {
-  const strict = await daemonFor(t, ['--no-double-quoted-strings']);
-  await csv(strict, 'app', users);
-  t.match(await (await driver(t, strict, 'app'))(request.querySql(typo)), unknown);
-  await run(strict, 'import', 'old', fileWith(await temporaryDirectory(t), 'old', withView));
-  t.equal(await csv(strict, 'old', 'SELECT * FROM todo'), 'id\n1\n');
-});
+t.test(
+  '--no-double-quoted-strings applies to every driver, and imported views work',
+  nightlyOnly,
+  async (t) => {
+    const strict = await daemonFor(t, ['--no-double-quoted-strings']);
+    await csv(strict, 'app', users);
+    t.match(await (await driver(t, strict, 'app'))(request.querySql(typo)), unknown);
+    await run(strict, 'import', 'old', fileWith(await temporaryDirectory(t), 'old', withView));
+    t.equal(await csv(strict, 'old', 'SELECT * FROM todo'), 'id\n1\n');
+  },
+);
 
 t.test('an import gives the strings of views and triggers single quotes', async (t) => {
   const directory = await temporaryDirectory(t);
@@ -192,7 +197,14 @@ t.test('an import gives the strings of views and triggers single quotes', async 
       return (await fetch(url, { method: 'PUT', body: readFileSync(path) })).text();
     },
   };
-  for (const [kind, schema, rewritten, sql, rows] of [
+  const cases = [
+    [
+      'tangled',
+      tangled,
+      ['view notes_in', 'trigger adds'],
+      "INSERT INTO notes_in VALUES ('x', 'y'); SELECT * FROM notes_in",
+      'x!,état\n',
+    ],
     ['view', withView, ['view todo'], 'SELECT * FROM todo', 'id\n1\n'],
     ['trigger', withTrigger, ['trigger logs'], 'DELETE FROM tasks; SELECT * FROM log', 'gone\n'],
     ['checked', checked, [], 'SELECT label FROM tasks', 'label\ntask 1\ntask 2\n'],
@@ -204,14 +216,8 @@ t.test('an import gives the strings of views and triggers single quotes', async 
       'SELECT * FROM todo',
       'id\n1\n',
     ],
-    [
-      'tangled',
-      tangled,
-      ['view notes_in', 'trigger adds'],
-      "INSERT INTO notes_in VALUES ('x', 'y'); SELECT * FROM notes_in",
-      'x!,état\n',
-    ],
-  ]) {
+  ];
+  for (const [kind, schema, rewritten, sql, rows] of sampleOf('IMPORTED_SCHEMAS', cases, 1)) {
     const path = fileWith(directory, kind, schema);
     const before = readFileSync(path);
     for (const [way, load] of Object.entries(ways)) {
@@ -255,6 +261,7 @@ t.test('a damaged schema does not end the server that checks it', async (t) => {
 });
 
 t.test('tables and indexes with such strings can be vacuumed and altered', async (t) => {
+  await run(leader, 'import', 'altered', fileWith(await temporaryDirectory(t), 'old', checked));
   for (const sql of [
     'VACUUM',
     'ALTER TABLE tasks RENAME TO jobs',
@@ -262,12 +269,9 @@ t.test('tables and indexes with such strings can be vacuumed and altered', async
     'ALTER TABLE jobs ALTER COLUMN more TO more TEXT',
     'BEGIN; ALTER TABLE jobs DROP COLUMN spare; COMMIT',
   ]) {
-    t.match(await run(leader, 'sql', 'command-checked', sql), { code: 0 }, sql);
+    t.match(await run(leader, 'sql', 'altered', sql), { code: 0 }, sql);
   }
-  t.match(
-    await csv(leader, 'command-checked', 'VACUUM; CREATE INDEX i ON jobs ("emial")'),
-    unknown,
-  );
+  t.match(await csv(leader, 'altered', 'VACUUM; CREATE INDEX i ON jobs ("emial")'), unknown);
 });
 
 t.test('a dump reloads into a database that allows no such strings', async (t) => {
@@ -279,12 +283,13 @@ t.test('a dump reloads into a database that allows no such strings', async (t) =
     shell: async (name) => (await run(leader, 'sql', name, '.dump')).out,
     http: async (name) => (await fetch(`http://${follower.address}/${name}/dump`)).text(),
   };
-  for (const [kind, dump] of Object.entries(dumps)) {
-    for (const [name, sql, rows] of [
-      ['view', 'SELECT * FROM todo', 'id\n1\n'],
-      ['trigger', 'DELETE FROM tasks WHERE id = 1; SELECT * FROM log', "what\nit's gone\n"],
-      ['tables', 'SELECT label FROM tasks', 'label\ntask 1\ntask 2\n'],
-    ]) {
+  const cases = [
+    ['trigger', 'DELETE FROM tasks WHERE id = 1; SELECT * FROM log', "what\nit's gone\n"],
+    ['view', 'SELECT * FROM todo', 'id\n1\n'],
+    ['tables', 'SELECT label FROM tasks', 'label\ntask 1\ntask 2\n'],
+  ];
+  for (const [name, sql, rows] of sampleOf('DUMPED_SCHEMAS', cases, 1)) {
+    for (const [kind, dump] of Object.entries(dumps)) {
       const [path, target] = [join(directory, 'dump.sql'), `${kind}-${name}`];
       writeFileSync(path, await dump(name));
       t.match(await run(leader, 'sql', target, `.read ${path}`), { code: 0 }, target);
@@ -307,7 +312,7 @@ t.test('a typo in a new view never turns the setting on', async (t) => {
   t.equal(await settingOf(node, 'app'), 'auto');
 });
 
-t.test('only one leader reads the schemas of many databases', async (t) => {
+t.test('only one leader reads the schemas of many databases', nightlyOnly, async (t) => {
   const many = await TestCluster.of(t, 1);
   const [node] = many.nodes;
   await Promise.all(Array.from({ length: 101 }, (_, at) => csv(node, `app${at}`, users)));
@@ -318,6 +323,7 @@ t.test('only one leader reads the schemas of many databases', async (t) => {
 
 t.test(
   'the data of 0.7.0 is checked once, and its archive is restored with single quotes',
+  nightlyOnly,
   async (t) => {
     const archive = await temporaryDirectory(t);
     // A delta could split the mark's text.

@@ -9,6 +9,7 @@ import { hashPassword } from '../../src/security/access/password-hash.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { execute } from '../support/libsql.ts';
 import { replaceFile } from '../support/replace-file.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { inSeconds, TokenSigner } from '../support/tokens.ts';
 import { until } from '../support/until.ts';
 import { ask, HranaSocket } from '../support/web-client.ts';
@@ -233,12 +234,19 @@ await until(
   () => 'the follower has the log',
 );
 
-for (const [name, prepare] of Object.entries({ ...endings, ...survivals })) {
+/** Each fate meets one in this many pairs of a way and a server, starting with a different one. */
+const stride = numberSetting('VISIT_STRIDE', { short: 5, full: 5, nightly: 1 });
+
+for (const [at, [name, prepare]] of Object.entries({ ...endings, ...survivals }).entries()) {
   t.test(name, async (t) => {
     const { credential, happen, renewed } = await prepare();
     const visits: { label: string; database: string; visit: Visit; stays: boolean }[] = [];
+    // Few ways can renew a credential, so a renewal meets each way on at least one server.
+    const every = renewed === undefined ? stride : Math.min(stride, servers.length);
+    let turn = testSeed + at;
     for (const [way, enter] of ways) {
       for (const [server, other] of [servers, servers.toReversed()]) {
+        if (turn++ % every !== 0) continue;
         const [database, leads] = [await newDatabase(way === 'change feed'), server === leader];
         const visit = await enter(t, credential, { server, other, leads, database });
         const isRenewed = renewed !== undefined && (await visit.renew?.(renewed)) === true;

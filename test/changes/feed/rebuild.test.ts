@@ -11,7 +11,13 @@ import { cNodeMissing } from '../../suites/interop/c-node.ts';
 import { MixedCluster } from '../../suites/mixed/mixed-cluster.ts';
 import { errorLines, temporaryDirectory } from '../../support/daemon.ts';
 import { Listed, untilThreeVoters } from '../../support/listed.ts';
-import { nightlyOnly, numberSetting, testSeed } from '../../support/settings.ts';
+import {
+  isNightly,
+  nightlyOnly,
+  numberSetting,
+  sampleOf,
+  testSeed,
+} from '../../support/settings.ts';
 import { SqlConnection, WireFailure } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
 import { randomProgram } from '../diff/program.ts';
@@ -27,7 +33,7 @@ const lostDisks = numberSetting('LOST_DISKS', { short: 1, full: 1, nightly: 3 })
 /** The rows of the large database, which take 2 kB each, and a cache that cannot hold them. */
 const rows = numberSetting('LARGE_ROWS', { short: 1200, full: 1200, nightly: 3000 });
 const memory = `${Math.ceil(rows / 750)}MiB`;
-const pauseMs = numberSetting('WRITE_PAUSE_MS', { short: 600, full: 600, nightly: 100 });
+const pauseMs = numberSetting('WRITE_PAUSE_MS', { short: 1000, full: 1000, nightly: 100 });
 /** Each writer's least number of transactions, however soon the faults are over. */
 const minWrites = 30;
 
@@ -93,9 +99,9 @@ t.test(
     const { addresses } = servers;
     const all = addresses.join(',');
 
-    const programs = { plain: 0, vacuumed: 1 };
+    const programs = isNightly ? { plain: 0, vacuumed: 1 } : { plain: 0 };
     for (const [name, autoVacuum] of Object.entries(programs)) {
-      const [start, ...steps] = randomProgram(random, 2000).steps;
+      const [start, ...steps] = randomProgram(random, isNightly ? 2000 : 40).steps;
       await load(
         all,
         name,
@@ -118,7 +124,8 @@ t.test(
     await switchFeed(all, 'migrated');
     const copies = new ExactCopies(t, 'migrated', addresses, directory, seed);
     await copies.add();
-    for (let count = 0; count < 2; count++) await copies.addRandom(migratedNames);
+    const filtered = numberSetting('FILTERED_COPIES', { short: 1, full: 1, nightly: 2 });
+    for (let count = 0; count < filtered; count++) await copies.addRandom(migratedNames);
 
     const names = [...Object.keys(programs), 'large'];
     for (const name of names) await switchFeed(all, name);
@@ -144,7 +151,7 @@ t.test(
         keepWriting(name, () => steps.shift() ?? []),
       ),
       keepWriting('migrated', () => migrate(migrations.next())),
-      ...[1, 2, 3].map(() => keepWriting('large', change)),
+      ...sampleOf('LARGE_WRITERS', [1, 2, 3], 1).map(() => keepWriting('large', change)),
     ];
 
     const leader = await new Cluster(addresses).leader(AbortSignal.timeout(60_000));
@@ -173,8 +180,10 @@ t.test(
       );
     }
     await untilThreeVoters(servers);
-    await Promise.all([0, 1, 2].map((at) => servers.kill(at)));
-    await servers.startAll();
+    if (isNightly) {
+      await Promise.all([0, 1, 2].map((at) => servers.kill(at)));
+      await servers.startAll();
+    }
     isWriting = false;
     await Promise.all(writers);
 
@@ -191,8 +200,15 @@ t.test(
     }
     await runOnce(addresses, 'migrated', ['REPLACE INTO checkpoints (rowid, n) VALUES (1, 1)']);
     await copies.dump(1);
-    t.strictSame(await copies.compare(1), [1, 1, 1], `exact copies after ${copies.alters} alters`);
-    t.ok(readers[2].linesWithoutCursor > rows / 300, 'large transactions came in several lines');
+    t.strictSame(
+      await copies.compare(1),
+      Array(1 + filtered).fill(1),
+      `exact copies after ${copies.alters} alters`,
+    );
+    t.ok(
+      readers.at(-1).linesWithoutCursor > rows / 300,
+      'large transactions came in several lines',
+    );
     for (const server of servers.processes) t.same(errorLines(server), []);
   },
 );
