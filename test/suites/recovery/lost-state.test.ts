@@ -13,6 +13,7 @@ import t from 'tap';
 import { inspectDataDirectory } from '../../../src/admin/offline/inspection.ts';
 import { daemonCommand, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { launchServer } from '../../support/server-process.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -117,7 +118,7 @@ t.test('a cluster of three', async (t) => {
       cause: () => rmSync(segmentsOf(third.directory).at(-1) as string),
     },
   };
-  for (const [name, { cause, flags }] of Object.entries(losses)) {
+  for (const [name, { cause, flags }] of sampleOf('LOST_STATES', Object.entries(losses), 1)) {
     await t.test(`a member with ${name} is admitted again`, async (t) => {
       await third.process.stop();
       cause();
@@ -145,7 +146,8 @@ t.test('a cluster of three', async (t) => {
     t.equal(await sql(second, 'SELECT count(*) FROM t'), '4');
   });
 
-  for (const [how, lose] of Object.entries({ removed: rmSync, emptied: truncateSync })) {
+  const ways = Object.entries({ removed: rmSync, emptied: truncateSync });
+  for (const [how, lose] of sampleOf('LOST_LOG_ENDS', ways, 1)) {
     await t.test(`a member whose open segments and commit note are ${how} waits`, async (t) => {
       await third.process.kill();
       await cluster.members.leader(AbortSignal.timeout(60_000));

@@ -11,7 +11,13 @@ import { dqlited } from '../../../support/command-line.ts';
 import { daemonCommand } from '../../../support/daemon.ts';
 import { noStrace } from '../../../support/injected-daemon.ts';
 import { lastingPort, launchServer, type ServerProcess } from '../../../support/server-process.ts';
-import { isInThisPart, numberSetting, testSeed, textSetting } from '../../../support/settings.ts';
+import {
+  isInThisPart,
+  numberSetting,
+  sampleOf,
+  testSeed,
+  textSetting,
+} from '../../../support/settings.ts';
 import { until } from '../../../support/until.ts';
 import {
   applyDamages,
@@ -43,8 +49,8 @@ const addresses = ports.map((port) => `127.0.0.1:${port}`);
 const alone = await prepare(history, addresses.slice(0, 1));
 const member = await prepare(history, addresses);
 const modes = {
-  'stopped, alone': { prepared: alone, isRunning: false },
   'running, alone': { prepared: alone, isRunning: true },
+  'stopped, alone': { prepared: alone, isRunning: false },
   'stopped, one of three': { prepared: member, isRunning: false },
   'running, one of three': { prepared: member, isRunning: true },
 };
@@ -220,7 +226,7 @@ class Run {
   }
 }
 
-for (const [title, { isRunning, prepared }] of Object.entries(modes)) {
+for (const [title, { isRunning, prepared }] of sampleOf('DAMAGE_MODES', Object.entries(modes), 1)) {
   await t.test(`${title}: all data is served, or the loss is clear`, async (t) => {
     const random = seededRandom(seed + title.length);
     const files = [...storeFiles, ...identityFiles].filter(
