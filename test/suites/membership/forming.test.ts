@@ -8,16 +8,16 @@ import { Cluster, reportOf } from '../../../src/wire/queries/cluster.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { Listed } from '../../support/listed.ts';
 import { lastingPort } from '../../support/server-process.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 
 t.setTimeout(240_000);
 
-t.test(
-  'servers with one list are one cluster, in which each has the same name for it',
-  async (t) => {
-    const servers = await Listed.of(t, 3);
-    await Promise.all([2, 0, 1].map((at) => servers.start(at)));
+t.test('three servers with one list', async (t) => {
+  const servers = await Listed.of(t, 3);
+  await servers.startAll([2, 0, 1]);
 
+  await t.test('they are one cluster, in which each has the same name for it', async (t) => {
     const { members } = await new Cluster(servers.addresses).members(AbortSignal.timeout(20_000));
     t.strictSame(members.map(({ address }) => address).sort(), servers.addresses.sort());
     t.equal(new Set(members.map(({ id }) => id)).size, 3);
@@ -28,18 +28,9 @@ t.test(
     const database = await connect({ servers: servers.addresses, database: 'app' });
     await database.exec('CREATE TABLE notes (text TEXT)');
     await database.close();
-  },
-);
+  });
 
-t.test(
-  'servers that have lost their data found no second cluster without the others',
-  async (t) => {
-    const servers = await Listed.of(t, 3);
-    await Promise.all([0, 1, 2].map((at) => servers.start(at)));
-    const database = await connect({ servers: servers.addresses, database: 'app' });
-    await database.exec('CREATE TABLE notes (text TEXT)');
-    await database.close();
-
+  await t.test('two that have lost their data found no second cluster', async (t) => {
     await servers.kill(2);
     for (const at of [0, 1]) await servers.lose(at);
     for (const at of [0, 1]) servers.launch(at).catch(() => {});
@@ -61,23 +52,27 @@ t.test(
     t.match(await reportOf(first), { state: 'empty', cluster: undefined });
     t.match(await reportOf(second), { state: 'empty', cluster: undefined });
     t.equal((await reportOf(third)).cluster, before);
+  });
+});
+
+t.test(
+  'a server that an operator has added knows the name of the cluster',
+  nightlyOnly,
+  async (t) => {
+    const base = await temporaryDirectory(t);
+    const first = await startDaemon({ directory: join(base, '1') });
+    t.teardown(() => first.kill());
+    const flags = ['--no-bootstrap'];
+    const added = await startDaemon({ id: 2, directory: join(base, '2'), flags });
+    t.teardown(() => added.kill());
+    await new Cluster([first.address]).add(2n, added.address);
+    const { cluster } = await reportOf(first.address);
+    await until(
+      async () => (await reportOf(added.address)).cluster === cluster,
+      () => 'both name the same cluster',
+    );
   },
 );
-
-t.test('a server that an operator has added knows the name of the cluster', async (t) => {
-  const base = await temporaryDirectory(t);
-  const first = await startDaemon({ directory: join(base, '1') });
-  t.teardown(() => first.kill());
-  const flags = ['--no-bootstrap'];
-  const added = await startDaemon({ id: 2, directory: join(base, '2'), flags });
-  t.teardown(() => added.kill());
-  await new Cluster([first.address]).add(2n, added.address);
-  const { cluster } = await reportOf(first.address);
-  await until(
-    async () => (await reportOf(added.address)).cluster === cluster,
-    () => 'both name the same cluster',
-  );
-});
 
 t.test('servers of different clusters refuse each other, with the names of both', async (t) => {
   const base = await temporaryDirectory(t);

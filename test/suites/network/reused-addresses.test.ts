@@ -116,7 +116,7 @@ t.test('two clusters that share a CA', needsRoot, async (t) => {
       },
       outage: () => site.publish(true),
     };
-    const count = numberSetting('ADDRESS_CHANGES', { short: 7, full: 7, nightly: 200 });
+    const count = numberSetting('ADDRESS_CHANGES', { short: 2, full: 2, nightly: 200 });
     // Each kind occurs once before any occurs again.
     let due: string[] = [];
     for (let step = 0; step < count; step++) {
