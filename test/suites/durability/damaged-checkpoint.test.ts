@@ -13,7 +13,7 @@ import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort } from '../../support/ports.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
-import { fillUntilCheckpoint, fingerprint, flags } from './large-data.ts';
+import { fillUntilCheckpoint, fingerprint, residentFlags as flags } from './large-data.ts';
 
 t.setTimeout(120_000);
 
@@ -55,7 +55,7 @@ async function damage(path: string): Promise<void> {
   const reading = await new NodeDisk().openForReading(path);
   const from = { path, file: reading, checksum: crc };
   const { databases } = await loadGeneration(from, new Blocks(rootBlocks));
-  const block = databases.get('large')?.tables[9]?.entries[0] ?? 0;
+  const block = databases.get('large')?.tables[5]?.entries[0] ?? 0;
   const page = Buffer.alloc(checkpointBlockBytes);
   await reading.read(page, block * checkpointBlockBytes);
   await reading.close();

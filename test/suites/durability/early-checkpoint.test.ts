@@ -8,7 +8,13 @@ import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort } from '../../support/ports.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
-import { fillUntilCheckpoint, fingerprint, flags } from './large-data.ts';
+import {
+  fillUntilCheckpoint,
+  fingerprint,
+  residentFlags as flags,
+  residentMemory,
+  residentSteps,
+} from './large-data.ts';
 
 t.setTimeout(180_000);
 
@@ -34,13 +40,15 @@ t.test('a large database gets a checkpoint long before the log has --max-log-siz
   connection.close();
   await server.stop();
 
-  server = await startDaemon({ directory, port, flags: ['--max-log-size', '8MiB'] });
+  // Early checkpoints need a database of eight times this size.
+  const maxLogSize = ['--max-log-size', `${Math.floor(0.8 * residentSteps)}MiB`];
+  server = await startDaemon({ directory, port, flags: [...residentMemory, ...maxLogSize] });
   connection = await SqlConnection.open(port, 'early');
   // Run several rounds, because the first checkpoints may be triggered by the log entries left over
   // from before the restart rather than by these writes.
   for (let round = 0; round < 4; round++) {
     const before = await checkpointIndex(directory);
-    await connection.exec('UPDATE t SET a = randomblob(3900) WHERE id <= 100');
+    await connection.exec(`UPDATE t SET a = randomblob(3900) WHERE id <= ${10 * residentSteps}`);
     await until(
       async () => (await checkpointIndex(directory)) > before,
       () => `no checkpoint after entry ${before}`,
@@ -50,7 +58,7 @@ t.test('a large database gets a checkpoint long before the log has --max-log-siz
   connection.close();
   await server.kill();
 
-  server = await startDaemon({ directory, port });
+  server = await startDaemon({ directory, port, flags: residentMemory });
   connection = await SqlConnection.open(port, 'early');
   t.same(await connection.query(fingerprint), expected);
   connection.close();

@@ -10,11 +10,16 @@ import { lastingPort } from '../../support/ports.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
 import { cNodeMissing, startCNode } from '../interop/c-node.ts';
-import { fillUntilCheckpoint, fingerprint, flags } from './large-data.ts';
+import {
+  fillUntilCheckpoint,
+  fingerprint,
+  residentFlags as flags,
+  residentSteps,
+} from './large-data.ts';
 
 t.setTimeout(120_000);
 
-/** Builds a query that takes a few seconds to scan all rows. */
+/** Builds a query that scans the rows much more slowly than the server loads them. */
 const slowly = (result: string): string => `SELECT ${result} FROM t WHERE (WITH RECURSIVE n(i) AS
   (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 350 + t.id % 2) SELECT max(i) FROM n) > 0`;
 
@@ -40,7 +45,7 @@ t.test('a large database is there after kill -9, and C dqlite can read it, too',
   // stops using the checkpoint. It must return the right result regardless.
   const client = await connect({ servers: [server.address], database: 'large', timeoutMs: 90_000 });
   t.same(await client.query(slowly('sum(length(a)) AS bytes')).all(), [
-    { bytes: 10 * 2048 * 3900 },
+    { bytes: residentSteps * 2048 * 3900 },
   ]);
   client.close();
   t.same(await connection.query(fingerprint), expected);
