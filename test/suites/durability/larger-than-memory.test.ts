@@ -10,13 +10,14 @@ t.setTimeout(120_000);
 
 const rounds = numberSetting('LARGER_ROUNDS', { short: 1, full: 1, nightly: 3 });
 
-const rows = 6000;
+const memoryMib = numberSetting('LARGER_MEMORY_MIB', { short: 4, full: 4, nightly: 16 });
 /**
- * The 6000 page-sized rows take about 24 MiB, so they do not fit in this 16 MiB of memory. A
- * transaction that changes all of them comes close to the server's limit on changed pages, which is
- * twice `--memory`.
+ * The page-sized rows take one and a half times the memory. A transaction that changes all of them
+ * comes close to the server's limit on changed pages, which is twice `--memory`.
  */
-const flags = ['--memory', '16MiB'];
+const rows = 375 * memoryMib;
+const rowsPerInsert = rows / 6;
+const flags = ['--memory', `${memoryMib}MiB`];
 
 /** Builds an expression for a page-sized string that identifies its row and round. */
 const content = (id: string, round: string): string =>
@@ -35,9 +36,9 @@ t.test('databases larger than the memory are whole under load and after kill -9'
   t.teardown(() => server.kill());
   let writer = await SqlConnection.open(port, 'large');
   await writer.exec('CREATE TABLE t (id INTEGER PRIMARY KEY, round INT, text TEXT)');
-  for (let first = 1; first <= rows; first += 1000) {
+  for (let first = 1; first <= rows; first += rowsPerInsert) {
     await writer.exec(`INSERT INTO t WITH RECURSIVE n(id) AS (SELECT ${first} UNION ALL SELECT id + 1 FROM n
-      WHERE id < ${first + 999}) SELECT id, 0, ${content('id', '0')} FROM n`);
+      WHERE id < ${first + rowsPerInsert - 1}) SELECT id, 0, ${content('id', '0')} FROM n`);
   }
   let acknowledged = 0;
   for (let round = 1; round <= rounds; round++) {
