@@ -8,11 +8,16 @@ import { checkpointBlockBytes, rootBlocks } from '../../../src/storage/checkpoin
 import { loadGeneration } from '../../../src/storage/checkpoint/load-generation.ts';
 import { crc } from '../../../src/storage/disk/crc.ts';
 import { NodeDisk } from '../../../src/storage/disk/node-disk.ts';
+import { numberSetting } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { fillUntilCheckpoint, fingerprint, flags } from './large-data.ts';
 
 t.setTimeout(120_000);
+
+const steps = numberSetting('LOST_PAGE_STEPS', { short: 1, full: 1, nightly: 3 });
+/** Each step adds 8 MiB, so some pages are only on the disk. */
+const memory = `${6 * steps - 2}MiB`;
 
 /**
  * Corrupts one byte in every twentieth page of a checkpoint, and returns the number of corrupted
@@ -39,10 +44,10 @@ async function damage(path: string): Promise<number> {
 }
 
 t.test('pages that the disk has lost come from other servers while requests wait', async (t) => {
-  const cluster = await TestCluster.of(t, 3, [...flags, '--memory', '16MiB']);
+  const cluster = await TestCluster.of(t, 3, [...flags, '--memory', memory]);
   const leader = await cluster.leader();
   const connection = await SqlConnection.open(leader.process.port, 'large');
-  await fillUntilCheckpoint(connection, leader.directory, 3);
+  await fillUntilCheckpoint(connection, leader.directory, steps);
   const expected = await connection.query(fingerprint);
 
   const damaged = await damage(join(leader.directory, 'checkpoint'));
