@@ -5,6 +5,7 @@ import t from 'tap';
 import { askControl } from '../../../src/observe/control.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { endlessStatements } from '../../support/endless-statements.ts';
+import { isNightly, nightlyOnly } from '../../support/settings.ts';
 import { failureOf, SqlConnection } from '../../support/sql-connection.ts';
 import { request } from '../../support/wire.ts';
 
@@ -15,6 +16,14 @@ const fewThreads = ['--sql-threads', '2'];
 
 /** The number of small requests that run alongside each statement. */
 const rounds = 5;
+
+/** Each of four tests takes another quarter of the statements. The nightly run gives it all. */
+const statementsOf = (quarter: number) =>
+  endlessStatements.filter((_, i) => isNightly || i % 4 === quarter);
+
+const directory = await temporaryDirectory(t);
+const shared = await startDaemon({ directory, flags: [...fewThreads, '--busy-timeout', '60000'] });
+t.teardown(() => shared.kill());
 
 /** Opens a client and ensures that its table has a row. */
 async function open(port: number, database: string): Promise<SqlConnection> {
@@ -36,13 +45,13 @@ async function endOf({ wire }: SqlConnection, timeoutMs = 60_000): Promise<strin
 }
 
 t.test('beside every endless statement others are served, and INTERRUPT ends it', async (t) => {
-  const { port } = await daemonFor(t, fewThreads);
+  const { port } = shared;
   const hostile = await open(port, 'one');
   const same = await open(port, 'one');
   const other = await open(port, 'two');
   const times: number[] = [];
   let rows = 1n;
-  for (const { name, sql, writes } of endlessStatements) {
+  for (const { name, sql, writes } of statementsOf(1)) {
     hostile.wire.send(request.querySql(sql));
     for (let i = 0; i < rounds; i++) {
       t.same(await same.query('SELECT v FROM t'), [['first']]);
@@ -83,11 +92,8 @@ t.test(
 );
 
 t.test('an operator ends every endless statement', async (t) => {
-  const directory = await temporaryDirectory(t);
-  const daemon = await startDaemon({ directory, flags: fewThreads });
-  t.teardown(() => daemon.kill());
-  const hostile = await open(daemon.port, 'one');
-  for (const { name, sql } of endlessStatements) {
+  const hostile = await open(shared.port, 'one');
+  for (const { name, sql } of statementsOf(3)) {
     hostile.wire.send(request.querySql(sql));
     const running = async () =>
       (await askControl(directory, 'sessions', 60_000)).find((session) => session.sql === sql);
@@ -104,7 +110,7 @@ t.test('every endless statement ends at its time limit', async (t) => {
   const hostile = await SqlConnection.open(port, 'one');
   await hostile.exec('CREATE TABLE t(v)');
   await hostile.exec("INSERT INTO t VALUES ('first')");
-  for (const { name, sql } of endlessStatements) {
+  for (const { name, sql } of statementsOf(2)) {
     hostile.wire.send(request.querySql(sql));
     const limit =
       'interrupted: the statement ran for longer than --statement-timeout: see "dqlited settings"';
@@ -116,9 +122,9 @@ t.test('every endless statement ends at its time limit', async (t) => {
 t.test(
   'when a client goes, its statement ends and frees the write lock and the thread',
   async (t) => {
-    const { port } = await daemonFor(t, [...fewThreads, '--busy-timeout', '60000']);
+    const { port } = shared;
     const writer = await open(port, 'one');
-    for (const { name, sql, writes } of endlessStatements) {
+    for (const { name, sql, writes } of statementsOf(0)) {
       const hostile = await SqlConnection.open(port, 'one');
       hostile.wire.send(request.querySql(sql));
       // Make a round trip on another connection before disconnecting. Once the server has answered
@@ -134,7 +140,7 @@ t.test(
   },
 );
 
-t.test('more long statements than processors take turns, and all end', async (t) => {
+t.test('more long statements than processors take turns, and all end', nightlyOnly, async (t) => {
   const { port } = await daemonFor(t);
   const count = availableParallelism() + 4;
   const clients = await Promise.all(

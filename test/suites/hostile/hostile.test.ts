@@ -2,6 +2,7 @@
 
 import t from 'tap';
 import { daemonFor, errorLines } from '../../support/daemon.ts';
+import { nightlyOnly, numberSetting } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { handshake, request, WireConnection } from '../../support/wire.ts';
 import { decodeRows } from '../../support/wire-rows.ts';
@@ -16,8 +17,10 @@ const series = (rows: number, size: number) =>
 const endless =
   'WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x+1 FROM s) SELECT count(*) FROM s';
 
+const daemon = await daemonFor(t);
+const repeats = numberSetting('HOSTILE_REPEATS', { short: 5, full: 5, nightly: 20 });
+
 t.test('after each hostile input the server works, and other sessions continue', async (t) => {
-  const daemon = await daemonFor(t);
   // Keep a bystander connected, with a temporary table. That table exists only as long as the
   // session does, so reading it after each hostile input proves that the session survived.
   const other = await SqlConnection.open(daemon.port, 'other-client');
@@ -32,11 +35,28 @@ t.test('after each hostile input the server works, and other sessions continue',
   }
   other.close();
   t.same(errorLines(daemon), [], 'no error was logged');
-  t.equal(await daemon.stop(), 0, 'the server stops without an error');
+});
+
+t.test('a batch has at least one row, even with very long column names', async (t) => {
+  const client = await SqlConnection.open(daemon.port, 'names');
+  const columns = Array.from({ length: 600 }, (_, i) => `x AS a_long_column_name_${i}`).join();
+  client.wire.send(
+    request.querySql(`WITH s(x) AS (VALUES (1), (2), (3)) SELECT ${columns} FROM s`),
+  );
+  const batches: [number, string][] = [];
+  do {
+    const { rows, marker } = decodeRows(await client.next());
+    batches.push([rows.length, marker]);
+  } while (batches.at(-1)?.[1] === 'part');
+  t.ok(batches.every(([rows, marker]) => rows > 0 || marker === 'done'));
+  t.equal(
+    batches.reduce((sum, [rows]) => sum + rows, 0),
+    3,
+  );
+  client.close();
 });
 
 t.test('the server works after a client', async (t) => {
-  const daemon = await daemonFor(t);
   const { port } = daemon;
 
   await t.test('that leaves at any byte of a session', async (t) => {
@@ -107,7 +127,7 @@ t.test('the server works after a client', async (t) => {
 
   await t.test('that interrupts its queries, and gets one EMPTY for each INTERRUPT', async (t) => {
     const client = await SqlConnection.open(port, 'interrupted');
-    for (let i = 0; i < 20; i++) {
+    for (let i = 0; i < repeats; i++) {
       client.wire.send(Buffer.concat([request.querySql(series(2000, 100)), request.interrupt()]));
       let last = await client.wire.receive();
       while (last.kind === 'message' && last.bytes[4] === 7) last = await client.wire.receive();
@@ -133,7 +153,7 @@ t.test('the server works after a client', async (t) => {
   });
 
   await t.test('that leaves while the server sends rows', async () => {
-    for (let i = 0; i < 20; i++) {
+    for (let i = 0; i < repeats; i++) {
       const client = await SqlConnection.open(port, 'gone');
       client.wire.send(request.querySql(series(100_000, 1000)));
       await client.wire.receive();
@@ -159,17 +179,21 @@ t.test('the server works after a client', async (t) => {
   t.equal(await daemon.stop(), 0, 'the server stops without an error');
 });
 
-t.test('an endless statement is interrupted, and other clients are served', async (t) => {
-  const daemon = await daemonFor(t, ['--statement-timeout', '500']);
-  const client = await SqlConnection.open(daemon.port, 'endless');
-  for (const sql of [endless, `CREATE TABLE t AS ${endless}`]) {
-    const response = await client.query(sql).catch(String);
-    t.match(response, /interrupted/);
-    await stillServes(daemon.port);
-  }
-  client.close();
-  t.equal(await daemon.stop(), 0);
-});
+t.test(
+  'an endless statement is interrupted, and other clients are served',
+  nightlyOnly,
+  async (t) => {
+    const daemon = await daemonFor(t, ['--statement-timeout', '500']);
+    const client = await SqlConnection.open(daemon.port, 'endless');
+    for (const sql of [endless, `CREATE TABLE t AS ${endless}`]) {
+      const response = await client.query(sql).catch(String);
+      t.match(response, /interrupted/);
+      await stillServes(daemon.port);
+    }
+    client.close();
+    t.equal(await daemon.stop(), 0);
+  },
+);
 
 t.test('the server stops although a client does not read its result', async (t) => {
   const daemon = await daemonFor(t, ['--stop-timeout', '500']);
@@ -179,24 +203,4 @@ t.test('the server stops although a client does not read its result', async (t) 
   await stillServes(daemon.port);
   t.equal(await daemon.stop(), 0);
   reader.close();
-});
-
-t.test('a batch has at least one row, even with very long column names', async (t) => {
-  const daemon = await daemonFor(t);
-  const client = await SqlConnection.open(daemon.port, 'names');
-  const columns = Array.from({ length: 600 }, (_, i) => `x AS a_long_column_name_${i}`).join();
-  client.wire.send(
-    request.querySql(`WITH s(x) AS (VALUES (1), (2), (3)) SELECT ${columns} FROM s`),
-  );
-  const batches: [number, string][] = [];
-  do {
-    const { rows, marker } = decodeRows(await client.next());
-    batches.push([rows.length, marker]);
-  } while (batches.at(-1)?.[1] === 'part');
-  t.ok(batches.every(([rows, marker]) => rows > 0 || marker === 'done'));
-  t.equal(
-    batches.reduce((sum, [rows]) => sum + rows, 0),
-    3,
-  );
-  client.close();
 });

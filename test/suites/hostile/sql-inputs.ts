@@ -1,4 +1,5 @@
 import { deepStatements } from '../../support/deep-statements.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { request } from '../../support/wire.ts';
 import { lastResponseIn } from './conversation.ts';
 import type { HostileInput } from './inputs.ts';
@@ -18,7 +19,10 @@ function session(name: string, sql: readonly string[], response: string | RegExp
 }
 
 /** Statements that would overflow the stack. */
-const deep: readonly HostileInput[] = deepStatements.map(({ name, setUp, sql, failure }) =>
+const deep: readonly HostileInput[] = [
+  ...deepStatements.filter(({ setUp }) => setUp === ''),
+  ...sampleOf('DEEP_SCHEMAS', deepStatements.filter(({ setUp }) => setUp !== '').toReversed(), 1),
+].map(({ name, setUp, sql, failure }) =>
   session(
     name,
     [...(setUp === '' ? [] : [`BEGIN; ${setUp}; COMMIT`]), `?${sql}`],
@@ -133,12 +137,18 @@ const harmless: readonly HostileInput[] = [
   "ATTACH 'a' || 'b' AS a",
   "SELECT load_extension('x')",
   'SELECT zeroblob(2147483647)',
-  'SELECT zeroblob(900000000)',
-  'SELECT randomblob(300000000) || randomblob(300000000)',
   'SELECT abs(-9223372036854775808)',
   'SELECT ?40000',
   'SELECT ?99999999',
-  "SELECT printf('%.*c', 400000000, 'x')",
+  ...sampleOf(
+    'HUGE_VALUES',
+    [
+      'SELECT zeroblob(900000000)',
+      'SELECT randomblob(300000000) || randomblob(300000000)',
+      "SELECT printf('%.*c', 400000000, 'x')",
+    ],
+    1,
+  ),
   "SELECT 'a' LIKE '%' || replace(hex(zeroblob(24000)), '0', '%a')",
   `SELECT ${'('.repeat(5000)}1${')'.repeat(5000)}`,
   `SELECT ${'-'.repeat(20000)} 1`,
