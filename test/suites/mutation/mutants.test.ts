@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { transformSync } from 'esbuild';
 import t from 'tap';
 import { plansUnder } from '../../plan.ts';
+import { isNightly, nightlyOnly } from '../../support/settings.ts';
 import { judgesInProcess, judgesOf } from './judges.ts';
 import { instrument, sampleOf } from './mutants.ts';
 import { recordedSurvivors } from './survivors.ts';
@@ -73,16 +74,21 @@ t.test('each test of a module judges in one of the two stages', async (t) => {
   );
 });
 
-t.test('the command kills what a test notices, and reports what none does', async (t) => {
-  const mutate = (tests: string) => {
-    // The budget fits every test, so that the machine's speed does not decide the result.
-    const args = ['src/raft/quorum.ts', '--count', '5', '--budget', '9999', '--tests', tests];
-    const script = join(import.meta.dirname, 'run.ts');
-    return spawnSync(process.execPath, ['--import=tsx', script, ...args], { encoding: 'utf8' });
-  };
-  const judged = mutate('^test/raft/');
+function mutate(tests: string) {
+  // The budget fits every test, so that the machine's speed does not decide the result.
+  const args = ['src/raft/quorum.ts', '--count', '5', '--budget', '9999', '--tests', tests];
+  const script = join(import.meta.dirname, 'run.ts');
+  return spawnSync(process.execPath, ['--import=tsx', script, ...args], { encoding: 'utf8' });
+}
+
+t.test('the command kills what a test notices', async (t) => {
+  // The command first runs every test that it is given, to record what that test reaches.
+  const judged = mutate(isNightly ? '^test/raft/' : '^test/raft/(admission|leading|units)\\.');
   t.match(judged.stdout, /^killed .*\n +by test\/raft\//m);
   t.equal(judged.status, 0);
+});
+
+t.test('the command reports what no test notices', nightlyOnly, async (t) => {
   const unjudged = mutate('^test/vfs/page-source');
   t.match(unjudged.stdout, /^0 killed, [1-5] survived/m);
   t.equal(unjudged.status, 1);
