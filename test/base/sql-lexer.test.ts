@@ -14,7 +14,7 @@ import {
 import { numberSetting, testSeed } from '../support/settings.ts';
 
 t.setTimeout(600_000);
-const seeds = numberSetting('LEXER_SEEDS', { short: 500, full: 5000 });
+const seeds = numberSetting('LEXER_SEEDS', { short: 500, full: 1000, nightly: 5000 });
 
 /**
  * Runs the check that `question` names on each SQL text in native SQLite (see

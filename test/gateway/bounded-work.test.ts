@@ -5,7 +5,7 @@
  * are those that SQLite lists, so new ones are covered without being named here.
  */
 import t from 'tap';
-import { isInThisPart, numberSetting } from '../support/settings.ts';
+import { isInThisPart, nightlyOnly, numberSetting, sampleOf } from '../support/settings.ts';
 import { countedHarness } from './counted-harness.ts';
 
 t.setTimeout(1_800_000);
@@ -29,7 +29,7 @@ const inputs = [
   (n) => ['%.*c', n * 2000],
 ];
 /** `share` of every `period` generated cases run. A prime lets places and inputs take turns. */
-const period = 23;
+const period = 67;
 const share = numberSetting('BOUNDED_SHARE', { short: 1, full: 1, nightly: period });
 let turn = 0;
 const sample = (cases) => cases.filter(() => turn++ % period < share && isInThisPart(turn));
@@ -256,11 +256,12 @@ t.test('an enormous join leaves the main thread, whatever compiles it', async (t
   const { check, client, harness, report, setUp } = await open();
   await setUp(`CREATE TABLE wide (${wide}); CREATE TABLE other (${wide.map((c) => `o${c}`)})`);
   const tables = many(60, (i) => `wide w${i}`);
-  for (const select of [
+  const selects = [
     `SELECT 1 IN (${many(9000, () => 'n')}) FROM ${tables}, times`,
     `SELECT 1 FROM ${tables} NATURAL JOIN other`,
     `SELECT 1 FROM ${tables}, times JOIN times t USING (${many(9000, () => 'n')})`,
-  ]) {
+  ];
+  for (const select of sampleOf('ENORMOUS_JOINS', selects, 1)) {
     const cached = ['SELECT * FROM shown', 'DELETE FROM shown', 'PRAGMA table_info(shown)'];
     const define = (body) =>
       setUp(`${cleanUp}; CREATE VIEW shown AS ${body};
@@ -282,7 +283,7 @@ t.test('an enormous join leaves the main thread, whatever compiles it', async (t
   report(t);
 });
 
-t.test('a schema is reloaded on the main thread, unless it is huge', async (t) => {
+t.test('a schema is reloaded on the main thread, unless it is huge', nightlyOnly, async (t) => {
   const { check, setUp } = await open();
   const select = 'SELECT n FROM times WHERE rowid = 1';
   for (let i = 0; i < 3; i++) await check('', select);

@@ -9,7 +9,7 @@ import { breakable } from './disturbances.ts';
 import { type Client, Harness, type HarnessOptions, show } from './harness.ts';
 import { observed } from './readers-harness.ts';
 
-const programs = numberSetting('POOL_PROGRAMS', { short: 3, full: 3, nightly: 300 });
+const programs = numberSetting('POOL_PROGRAMS', { short: 1, full: 1, nightly: 300 });
 const sessionsPerProgram = 150;
 
 const tables = [

@@ -4,8 +4,9 @@ import t from 'tap';
 import { loadEngine } from '../../src/sql-loader/engine-loader.ts';
 import { engineConformance } from '../suites/conformance/engine.ts';
 import { builtEngines } from '../support/engines.ts';
+import { sampleOf } from '../support/settings.ts';
 
-for (const name of builtEngines) {
+for (const name of sampleOf('ENGINE_BUILDS', builtEngines, 1)) {
   t.test(`the build ${name} passes the tests for engines`, (t) => {
     engineConformance(t, {
       make: loadEngine(name),

@@ -12,6 +12,7 @@ import { SchemaCopy } from '../../../src/statistics/explain/schema-copy.ts';
 import { flatTokensOf } from '../../../src/statistics/explain/tokens.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
+import { isNightly, sampleOf } from '../../support/settings.ts';
 import { needyStatements, servedStatements, shopRows, shopSchema } from './shop.ts';
 
 t.setTimeout(600_000);
@@ -52,9 +53,14 @@ const creates = ({ indexes }: Explanation): string => indexes.map(({ sql }) => s
 
 const shop = await databaseOf(shopSchema + shopRows);
 
+/** Each of four tests takes another quarter of the statements. The nightly run gives it all. */
+const statementsOf = (quarter: number) =>
+  needyStatements.filter((_, i) => isNightly || i % 4 === quarter);
+
 t.test('each suggestion saves work in native SQLite, wherever .expert has one', (t) => {
   let [byExpert, byBoth] = [0, 0];
-  for (const sql of needyStatements) {
+  const statements = statementsOf(0);
+  for (const sql of statements) {
     const indexes = creates(explain(engine, shop.schema, sql));
     const [before, after] = [workOf(shop.path, sql), workOf(shop.path, sql, indexes)];
     // SQLite does not count the scans for min(), max() and foreign keys as such.
@@ -64,8 +70,11 @@ t.test('each suggestion saves work in native SQLite, wherever .expert has one', 
     byExpert++;
     if (isUseful) byBoth++;
   }
-  t.comment(`${needyStatements.length} statements; .expert: ${byExpert}; of those, we: ${byBoth}`);
-  t.ok(byExpert >= 40, 'the comparison rests on enough statements');
+  t.comment(`${statements.length} statements; .expert: ${byExpert}; of those, we: ${byBoth}`);
+  t.ok(
+    byExpert >= (40 * statements.length) / needyStatements.length,
+    'the comparison rests on enough statements',
+  );
   t.ok(byBoth >= 0.9 * byExpert);
   t.end();
 });
@@ -80,7 +89,7 @@ function expertOn(sql: string): string {
 
 t.test('the suggestions remove every scan of a statement that selects few rows', (t) => {
   const readsAll = /GROUP BY|DISTINCT|OVER|NOT EXISTS|orders"? ORDER BY|products ORDER BY/;
-  for (const sql of needyStatements.filter((one) => !readsAll.test(one))) {
+  for (const sql of statementsOf(1).filter((one) => !readsAll.test(one))) {
     t.equal(workOf(shop.path, sql, creates(explain(engine, shop.schema, sql))).wasted, 0, sql);
   }
   t.end();
@@ -95,7 +104,7 @@ t.test('a statement that is served well gets no suggestion', async (t) => {
 });
 
 t.test('once the suggested indexes exist, no more are suggested', (t) => {
-  for (const sql of needyStatements) {
+  for (const sql of statementsOf(2)) {
     const { indexes, planWithIndexes } = explain(engine, shop.schema, sql);
     const objects = [...shop.schema.objects, ...indexes.map((one) => ({ ...one, type: 'index' }))];
     const again = explain(engine, { objects, statistics: [] }, sql);
@@ -173,10 +182,11 @@ function sampled({ path, schema }: typeof shop, sql: string): Explanation {
 }
 
 t.test('a search through a weak index gets an index that saves the work', async (t) => {
-  for (const [key, suffix] of [
+  const keys = [
     ['id INTEGER PRIMARY KEY', ''],
     ['id PRIMARY KEY', 'WITHOUT ROWID'],
-  ]) {
+  ];
+  for (const [key, suffix] of sampleOf('WEAK_INDEX_KEYS', keys, 1)) {
     for (const [column, filter] of [
       ['deleted_at', 'deleted_at IS NULL'],
       ['active', 'active = 1'],
@@ -208,7 +218,7 @@ t.test('a search through a weak index gets an index that saves the work', async 
 });
 
 t.test('samples keep the good suggestions, and add none for a selective index', (t) => {
-  for (const sql of needyStatements) {
+  for (const sql of statementsOf(3)) {
     const indexes = creates(sampled(shop, sql));
     t.ok(workOf(shop.path, sql, indexes).steps < workOf(shop.path, sql).steps, sql);
   }

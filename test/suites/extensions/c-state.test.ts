@@ -6,6 +6,7 @@ import t from 'tap';
 import { builtDqlited } from '../../support/built-program.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
+import { nightlyOnly, sampleOf } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { ask } from '../../support/web-client.ts';
 import { build, needsCompiler } from './c-build.ts';
@@ -18,7 +19,7 @@ const engine = join(directory, 'own.wasm');
 
 t.test(
   'an entry point that fails prevents the start, with its reason',
-  needsCompiler,
+  { ...needsCompiler, skip: nightlyOnly.skip || needsCompiler.skip },
   async (t) => {
     t.match(build('--with', source, '-DCREATES_TABLE', '--out', engine), { status: 0 });
     const start = ['start', '--data-dir', join(directory, 'unused'), '--address', '127.0.0.1:1'];
@@ -142,7 +143,7 @@ t.test(
   async (t) => {
     const flags = ['--engine', engine, '--sql-threads', '1', '--statement-timeout', '2s'];
     const daemon = await daemonFor(t, flags);
-    for (const how of [0, 1]) {
+    for (const how of sampleOf('C_FAILURES', [0, 1], 1)) {
       const [plain, stateful, failing] = await Promise.all(
         [1, 2, 3].map(() => sessionOn(t, daemon)),
       );

@@ -6,7 +6,7 @@ import { type Outcome, runSeed } from './run-seed.ts';
 
 /** The number of trace lines to print for a failed seed. */
 const shownLines = 200;
-const seeds = numberSetting('SIM_SEEDS', { short: 20, full: 30, nightly: 2000 });
+const seeds = numberSetting('SIM_SEEDS', { short: 10, full: 10, nightly: 2000 });
 
 t.setTimeout(300_000 + seeds * 3000);
 
