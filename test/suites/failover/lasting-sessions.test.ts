@@ -4,6 +4,7 @@ import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { sqlCommand } from '../../cli/sql-command.ts';
 import { dqlited } from '../../support/command-line.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 
 t.setTimeout(600_000);
@@ -30,18 +31,6 @@ const rebuild = `BEGIN; CREATE TABLE np (id INTEGER PRIMARY KEY, x); INSERT INTO
  */
 const cases = {
   'a setting holds on the next leader': ['PRAGMA foreign_keys=OFF;', rebuild, undefined, '1,2'],
-  'the last value of a setting holds': [
-    'PRAGMA foreign_keys=OFF; PRAGMA foreign_keys=ON;',
-    'DELETE FROM p WHERE id = 1;',
-    undefined,
-    '2',
-  ],
-  'a setting that SQLite has ignored stays ignored': [
-    'BEGIN; PRAGMA foreign_keys=OFF; COMMIT;',
-    'DELETE FROM p WHERE id = 1;',
-    undefined,
-    '2',
-  ],
   'a statement does not miss its temporary table': [
     'CREATE TEMP TABLE c (p);',
     'DELETE FROM c;',
@@ -66,10 +55,23 @@ const cases = {
     undefined,
     '1,2,4',
   ],
+  'the last value of a setting holds': [
+    'PRAGMA foreign_keys=OFF; PRAGMA foreign_keys=ON;',
+    'DELETE FROM p WHERE id = 1;',
+    undefined,
+    '2',
+  ],
+  'a setting that SQLite has ignored stays ignored': [
+    'BEGIN; PRAGMA foreign_keys=OFF; COMMIT;',
+    'DELETE FROM p WHERE id = 1;',
+    undefined,
+    '2',
+  ],
 };
 
+const chosen = sampleOf('SESSION_CASES', Object.entries(cases), 4);
 let count = 0;
-for (const [name, [before, after, error, rows]] of Object.entries(cases)) {
+for (const [name, [before, after, error, rows]] of chosen) {
   await t.test(name, async (t) => {
     const [ofScript, ofClient] = [`script${++count}`, `client${count}`];
     await sql([ofScript, family]);

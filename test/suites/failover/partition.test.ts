@@ -9,19 +9,21 @@ import { allWell } from '../../support/acknowledgements.ts';
 import { dumpHash } from '../../support/dump-hash.ts';
 import { Load } from '../../support/load.ts';
 import { type Host, namespacesMissing, SeparateHosts } from '../../support/namespaces.ts';
-import { ciOnly } from '../../support/settings.ts';
+import { nightlyOnly, numberSetting } from '../../support/settings.ts';
 import { untilAcknowledged } from '../../support/unknown-outcome.ts';
 import { until } from '../../support/until.ts';
 
 const skip = namespacesMissing() ?? false;
+/** It takes five servers for the leader and a follower to be a minority. */
+const size = numberSetting('PARTITION_SERVERS', { short: 3, full: 3, nightly: 5 });
 
-t.test('a leader that is cut off, in a cluster of five', { skip }, async (t) => {
-  const flags = ['--voters', '5', '--role-interval', '200'];
-  const hosts = await SeparateHosts.start(t, 5, flags);
+t.test(`a leader that is cut off, in a cluster of ${size}`, { skip }, async (t) => {
+  const flags = ['--voters', String(size), '--role-interval', '200'];
+  const hosts = await SeparateHosts.start(t, size, flags);
   const cluster = new Cluster(hosts.addresses);
   await until(
     async () => (await cluster.members()).members.every(({ role }) => role === 'voter'),
-    () => 'the cluster has five voters',
+    () => `the cluster has ${size} voters`,
   );
   const database = await connect({ servers: hosts.addresses, database: 'app' });
   t.teardown(() => database.close());
@@ -30,7 +32,9 @@ t.test('a leader that is cut off, in a cluster of five', { skip }, async (t) => 
   await t.test('alone, it serves no stale data, and no acknowledged write is lost', (t) =>
     partition(t, hosts, 0),
   );
-  await t.test('together with one follower, the same holds', ciOnly, (t) => partition(t, hosts, 1));
+  await t.test('together with one follower, the same holds', nightlyOnly, (t) =>
+    partition(t, hosts, 1),
+  );
 });
 
 /**

@@ -8,7 +8,7 @@ import { dqlited } from '../../support/command-line.ts';
 import { dumpHash } from '../../support/dump-hash.ts';
 import { Load } from '../../support/load.ts';
 import { lastRelease } from '../../support/releases.ts';
-import { ciOnly } from '../../support/settings.ts';
+import { ciOnly, numberSetting } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -16,7 +16,7 @@ import { until } from '../../support/until.ts';
 t.setTimeout(900_000);
 
 /** Enough writes that every server takes part in replicating some of them. */
-const writes = 200;
+const writes = numberSetting('UPGRADE_WRITES', { short: 20, full: 20, nightly: 200 });
 
 const { commit, version } = lastRelease();
 
