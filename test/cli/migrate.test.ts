@@ -14,6 +14,7 @@ import t from 'tap';
 import { connectCluster } from '../../packages/client/src/index.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { nightlyOnly, numberSetting, sampleOf } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(300_000);
@@ -130,7 +131,7 @@ t.test('a folder that contradicts most records changes no database', async (t) =
   t.strictSame(await values('history-1', 'SELECT name FROM sqlite_schema'), []);
 });
 
-t.test('a record that differs stops only its own database', async (t) => {
+t.test('a record that differs stops only its own database', nightlyOnly, async (t) => {
   const path = folder('odd', { '1.sql': 'CREATE TABLE t (x)' });
   const names = ['odd-1', 'odd-2', 'odd-3', 'odd-4'];
   for (const name of names) await command('migrate', name, path);
@@ -187,7 +188,7 @@ shop-10   1.sql (baseline)  2        2.sql
     t.strictSame(await recordOf(name), ['1.sql', '2.sql', '3.sql']);
 });
 
-for (const setting of ['auto', 'on', 'off']) {
+for (const setting of sampleOf('KEY_SETTINGS', ['auto', 'on', 'off'], 1)) {
   t.test(`rebuilds keep their child rows with foreign-keys ${setting}`, async (t) => {
     const create = async (name: string): Promise<void> => {
       await command('database', 'create', name);
@@ -256,7 +257,11 @@ t.test('foreign keys are off for a drop alone, and follow the pragmas of the fil
     [`PRAGMA foreign_keys=OFF; ${reseed} PRAGMA foreign_keys=ON; ${long} ${rebuilding} DELETE FROM users WHERE id = 1`]:
       ['y'],
   };
-  for (const [at, [sql, expected]] of Object.entries(owners).entries()) {
+  for (const [at, [sql, expected]] of sampleOf(
+    'KEY_SWITCHES',
+    [...Object.entries(owners).entries()],
+    5,
+  )) {
     const name = `switches-${at}`;
     await migrate(name, { '1.sql': schema });
     for (const flags of [['--rehearse'], []])
@@ -295,7 +300,7 @@ t.test('a file that would lose or orphan child rows unnoticed fails', async (t) 
       /rows of posts refer to the table old, which is gone.* renamed .* foreign-keys to off/,
     ],
   ];
-  for (const [text, err] of mistakes) {
+  for (const [text, err] of sampleOf('ORPHANING_FILES', mistakes, 3)) {
     t.match(await migrate('orphans', { '1.sql': family, '2.sql': text }), { code: 1, err });
     t.strictSame(await values('orphans', 'SELECT count(*) FROM posts, users'), [4]);
   }
@@ -348,18 +353,22 @@ t.test('a suspended tenant is migrated too', async (t) => {
 });
 
 t.test('sql --each prints one table in order, and lists its failures', async (t) => {
-  const names = Array.from({ length: 40 }, (_, i) => `each-${i + 10}`);
+  const count = numberSetting('EACH_DATABASES', { short: 12, full: 12, nightly: 40 });
+  const names = Array.from({ length: count }, (_, i) => `each-${50 - count + i}`);
   await Promise.all(names.map((name) => cluster.database(name).exec('CREATE TABLE t (x UNIQUE)')));
-  await cluster.database('each-20').exec('INSERT INTO t VALUES (7)');
+  await cluster.database('each-40').exec('INSERT INTO t VALUES (7)');
   const each = (...args: string[]) => command('sql', '--each', 'each-*', ...args);
   const sql = 'BEGIN; INSERT INTO t VALUES (6);\nINSERT INTO t VALUES (7) RETURNING x; COMMIT';
   const { code, err, out } = await each(sql, '--format', 'json');
   t.strictSame(
     JSON.parse(out),
-    names.filter((name) => name !== 'each-20').map((database) => ({ database, x: 7 })),
+    names.filter((name) => name !== 'each-40').map((database) => ({ database, x: 7 })),
   );
-  t.match({ code, err }, { code: 1, err: /^each-20: line 2: UNIQUE.*\n.*failed on 1 of 40/ });
-  t.strictSame(await values('each-20', 'SELECT * FROM t'), [7]);
+  t.match(
+    { code, err },
+    { code: 1, err: new RegExp(`^each-40: line 2: UNIQUE.*\n.*failed on 1 of ${count}`) },
+  );
+  t.strictSame(await values('each-40', 'SELECT * FROM t'), [7]);
 
   await cluster.database('each-49').exec('ALTER TABLE t ADD y DEFAULT 1');
   const drifted = await each('SELECT * FROM t WHERE x = 7', '--format', 'csv');
@@ -387,7 +396,7 @@ t.test('the fingerprint of a schema shows drift, but not spelling', async (t) =>
   t.match((await command('database', 'list')).out, new RegExp(`print-3 .* ${prints[3]} `));
 });
 
-t.test('restore says when a database was dropped, and its advice works', async (t) => {
+t.test('restore says when a database was dropped, and its advice works', nightlyOnly, async (t) => {
   const restore = (name: string, ...flags: string[]) =>
     command('restore', '--from', archive, '--database', name, '--as', 'back', '--yes', ...flags);
   await cluster.database('acme').exec('CREATE TABLE t (x); INSERT INTO t VALUES (42)');
@@ -405,7 +414,7 @@ t.test('restore says when a database was dropped, and its advice works', async (
   t.match(await restore('acne'), { code: 2, err: /there was no database "acne"/ });
 });
 
-t.test('restore also finds a drop that precedes the newest snapshot', async (t) => {
+t.test('restore also finds a drop that precedes the newest snapshot', nightlyOnly, async (t) => {
   const [directory, from] = [join(base, 'older'), join(base, 'older-archive')];
   const first = await startDaemon({ directory });
   await dqlited(['sql', '-s', first.address, 'acme', 'CREATE TABLE t (x)']);

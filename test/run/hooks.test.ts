@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { nodeRelease, pythonProgram, shippedNode } from '../suites/interop/tools.ts';
 import { program } from '../support/daemon.ts';
+import { nightlyOnly, sampleOf } from '../support/settings.ts';
 import { required } from './application.ts';
 import { launcherFor, printed42 } from './launcher.ts';
 
@@ -27,8 +28,8 @@ import apsw
 apsw.config(apsw.SQLITE_CONFIG_MEMSTATUS, False)
 print(apsw.Connection('app.db').execute('SELECT v FROM t').get)`;
 
-for (const [driver, words] of Object.entries({
-  'node:sqlite': [node, '-e', required42],
+const drivers = {
+  APSW: [required(pythonProgram('apsw')), '-c', inApsw],
   'node:sqlite in an ES module': [node, '--input-type=module', '-e', imported42],
   'node:sqlite under another name': [node, '-e', required42.replaceAll('DatabaseSync', 'Database')],
   'node:sqlite in a worker': [
@@ -36,10 +37,13 @@ for (const [driver, words] of Object.entries({
     '-e',
     `new worker_threads.Worker(${JSON.stringify(required42)}, { eval: true })`,
   ],
+  'node:sqlite': [node, '-e', required42],
   "Python's sqlite3": [python, '-c', inPython],
-  APSW: [required(pythonProgram('apsw')), '-c', inApsw],
   "Ruby's sqlite3": ['ruby', '-w', '-e', inRuby],
-})) {
+};
+
+// The next test also runs the last three.
+for (const [driver, words] of sampleOf('HOOKED_DRIVERS', Object.entries(drivers), 2)) {
   t.test(`${driver} needs no line`, async (t) => {
     t.strictSame(await run(words, { flags }), printed42);
   });
@@ -55,7 +59,7 @@ t.test("the user's own hooks run, and can use the database", async (t) => {
   t.has(await run(['sh', '-c', script], { flags, variables }), { out: '42\n42\n42\n', err: '' });
 });
 
-t.test("a script's own options apply, and do not cost it the extension", async (t) => {
+t.test("a script's own options apply, and do not cost it the extension", nightlyOnly, async (t) => {
   writeFileSync(join(cwd, '.env'), 'NODE_OPTIONS="--title=titled" # a comment\n');
   const titled = [node, '-e', `if (process.title === 'titled') { ${required42} }`];
   for (const words of [
@@ -86,19 +90,23 @@ print(sys.path, sitecustomize.__file__, type(_sqlite3.__loader__), type(_sqlite3
   t.equal((await run([python, '-c', code])).out, (await runDirectly([python, '-c', code])).out);
 });
 
-t.test('Node.js warns that node:sqlite is experimental only if the program uses it', async (t) => {
-  const node22 = required(nodeRelease('22.13.0'));
-  const unused = await run([node22, '-e', "require('node:module').syncBuiltinESMExports()"]);
-  t.match(unused.err, /^dqlited: the program has not opened.*\n$/);
-  for (const words of [
-    ['-e', required42],
-    ['--input-type=module', '-e', imported42],
-  ]) {
-    const { err, out } = await run([node22, ...words]);
-    t.equal(out, '42\n');
-    t.equal(err.match(/ExperimentalWarning: SQLite/g)?.length, 1);
-  }
-});
+t.test(
+  'Node.js warns that node:sqlite is experimental only if the program uses it',
+  nightlyOnly,
+  async (t) => {
+    const node22 = required(nodeRelease('22.13.0'));
+    const unused = await run([node22, '-e', "require('node:module').syncBuiltinESMExports()"]);
+    t.match(unused.err, /^dqlited: the program has not opened.*\n$/);
+    for (const words of [
+      ['-e', required42],
+      ['--input-type=module', '-e', imported42],
+    ]) {
+      const { err, out } = await run([node22, ...words]);
+      t.equal(out, '42\n');
+      t.equal(err.match(/ExperimentalWarning: SQLite/g)?.length, 1);
+    }
+  },
+);
 
 t.test("a program under Node.js's permission model still starts", async (t) => {
   t.has(await run(['sh', '-c', `${node} --permission -p 42`]), { code: 0, out: '42\n' });
