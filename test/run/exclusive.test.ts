@@ -7,6 +7,7 @@ import t, { type Test } from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
+import { nightlyOnly } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { Application } from './application.ts';
@@ -24,8 +25,9 @@ async function standbyOf(t: Test, cluster: TestCluster, holder: Application) {
   return standby;
 }
 
+const cluster = await TestCluster.of(t, 1);
+
 t.test('one instance runs, and hands over when it is told to or exits', async (t) => {
-  const cluster = await TestCluster.of(t, 1);
   const [node] = cluster.nodes;
   const command = (...args: string[]) => dqlited([...args, '--servers', node.address]);
   t.match(await command('database', 'release', 'app'), { code: 2, err: /nobody holds a lease/ });
@@ -79,15 +81,15 @@ t.test('one instance runs, and hands over when it is told to or exits', async (t
 t.test(
   'cached reads need no server, and see the commits of a job that shares the lease',
   async (t) => {
-    const cluster = await TestCluster.of(t, 1);
-    const job = await Application.start(t, cluster.addresses);
+    const database = 'cached';
+    const job = await Application.start(t, cluster.addresses, { database });
     await job.run(
       'CREATE TABLE t (v)',
       'INSERT INTO t VALUES (0)',
       'CREATE TABLE u AS SELECT 1 AS v',
     );
     const proxy = await FaultyProxy.before(t, cluster.addresses);
-    const holder = await Application.start(t, proxy.addresses, { flags });
+    const holder = await Application.start(t, proxy.addresses, { database, flags });
     for (let value = 1; value < 20; value++) {
       const [writer, reader] = value % 3 === 0 ? [holder, job] : [job, holder];
       await writer.run(`UPDATE t SET v = ${value}`);
@@ -126,7 +128,7 @@ t.test(
   },
 );
 
-t.test('a change of leader does not restart the program', async (t) => {
+t.test('a change of leader does not restart the program', nightlyOnly, async (t) => {
   const cluster = await TestCluster.of(t, 3);
   const holder = await Application.start(t, cluster.addresses, { flags });
   await holder.run('CREATE TABLE t (v)');
@@ -139,7 +141,7 @@ t.test('a change of leader does not restart the program', async (t) => {
   t.equal(await standby.value('SELECT v FROM t'), 1);
 });
 
-t.test('a holder does not continue in a recovered cluster', async (t) => {
+t.test('a holder does not continue in a recovered cluster', nightlyOnly, async (t) => {
   const cluster = await TestCluster.of(t, 1);
   const [node] = cluster.nodes;
   const holder = await Application.start(t, cluster.addresses, { flags });
