@@ -165,7 +165,7 @@ async function outputOf(
   const { credential, node, site } = target;
   const file = site.newPath();
   const line = [...command.split(' '), ...(args?.(target, file) ?? [])];
-  const running = site.launch(line, '', credential, [node.address]);
+  const running = site.launch(line, credential, [node.address]);
   let isEnough = false;
   running.child.stdout?.on('data', () => {
     isEnough ||= enough?.test(running.output) === true && running.child.kill();

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import type { Test } from 'tap';
 import { compactionRounds } from '../../../src/admin/compaction.ts';
 import type { MemberCompaction } from '../../../src/protocol/compaction.ts';
+import { hashPassword } from '../../../src/security/access/password-hash.ts';
 import { Connection } from '../../../src/wire/connection.ts';
 import { dialWithNode, loginIn } from '../../../src/wire/socket.ts';
 import { daemonCommand } from '../../support/daemon.ts';
@@ -58,13 +59,9 @@ export class Site {
   }
 
   async #populate(): Promise<void> {
-    const hashing = this.launch(['access', 'password'], loginIn(admin).password);
-    await hashing.code;
+    const hash = hashPassword(loginIn(admin).password, { cost: 5, blockSize: 8, parallelism: 1 });
     const access = this.newPath();
-    writeFileSync(
-      access,
-      `nobody: server\nops: { role: admin, password: "${hashing.output.trim()}" }\n`,
-    );
+    writeFileSync(access, `nobody: server\nops: { role: admin, password: "${hash}" }\n`);
     const common = [
       ...['--insecure', '--access', access, ...this.#signer.flagsWith(this.newPath())],
       ...['--backup-to', this.archive, '--backup-interval', '100ms'],
@@ -97,12 +94,7 @@ export class Site {
   }
 
   /** Starts a command, which by default reaches all servers as the administrator. */
-  launch(
-    args: readonly string[],
-    input = '',
-    credential = admin,
-    servers = this.cluster.addresses,
-  ): Running {
+  launch(args: readonly string[], credential = admin, servers = this.cluster.addresses): Running {
     const env = {
       // biome-ignore lint/style/noProcessEnv: the command inherits the test's clock
       ...process.env,
@@ -114,7 +106,7 @@ export class Site {
     };
     const child = spawn(steadyProgram, args, { cwd: this.cluster.base, env });
     const running = { child, code: once(child, 'close').then(([code]) => code), output: '' };
-    child.stdin.on('error', () => {}).end(input);
+    child.stdin.on('error', () => {}).end();
     for (const stream of [child.stdout, child.stderr]) {
       stream.setEncoding('latin1').on('data', (text) => {
         running.output += text;
@@ -146,7 +138,7 @@ export class Site {
     ending: Pick<Fault, 'cuts' | 'losesAnswer'>,
   ): Promise<void> {
     const proxy = await FaultyProxy.before(this.#t, this.cluster.addresses);
-    const running = this.launch(args, '', admin, proxy.addresses);
+    const running = this.launch(args, admin, proxy.addresses);
     const faultAt = ([atText, ...rest]: readonly string[]): Fault =>
       rest.length > 0
         ? { atText, action: () => proxy.arm(faultAt(rest)) }
