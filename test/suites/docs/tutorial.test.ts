@@ -9,11 +9,15 @@ import { temporaryDirectory } from '../../support/daemon.ts';
 import { namespacesMissing } from '../../support/namespaces.ts';
 import { isolatedNetworks } from '../../support/networks.ts';
 import { outside } from '../../support/outside.ts';
+import { numberSetting } from '../../support/settings.ts';
 import { steadyPreload } from '../../support/steady-clock.ts';
 import { until } from '../../support/until.ts';
 import { codeBlocksOf, root } from './page.ts';
 
 t.setTimeout(300_000);
+
+/** How many of the page's sections are followed. Each depends on those before it. */
+const sectionCount = numberSetting('TUTORIAL_SECTIONS', { short: 3, full: 3, nightly: 100 });
 
 /** Printed after each block, so that the test knows when the block has finished. */
 const done = '<done>\n';
@@ -93,7 +97,9 @@ t.test('the tutorial works as printed', { skip: namespacesMissing() ?? false }, 
     return first.output();
   };
 
+  const sections = new Set<string>();
   for (const { language, code, section } of codeBlocksOf('docs/tutorial.md')) {
+    if (sections.add(section).size > sectionCount) break;
     if (language === 'text') {
       const printed = code.includes('Ctrl-C') ? lastFrame : first.output;
       await until(
