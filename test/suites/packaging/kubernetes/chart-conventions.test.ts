@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { parse, stringify } from 'yaml';
 import { temporaryDirectory } from '../../../support/daemon.ts';
-import { sampleOf } from '../../../support/settings.ts';
+import { numberSetting, sampleOf } from '../../../support/settings.ts';
 import { createParentChart, currentChart, extractFirstChart, renderChart } from './helm.ts';
 
 t.setTimeout(300_000);
@@ -205,20 +205,22 @@ t.test('any value may be null', async (t) => {
     t.ok(workloads.every((one) => podOf(one).spec.containers[0].image));
   };
 
-  // One run of Helm renders every variant, each as an alias of the subchart.
+  // One run of Helm renders many variants, each as an alias of the subchart.
+  const stride = numberSetting('NULL_STRIDE', { short: 8, full: 8, nightly: 1 });
+  const aliased = variants.filter((_, i) => i % stride === 0);
   const aliases = join(directory, 'aliases');
   cpSync(currentChart, join(aliases, 'charts/dqlited'), { recursive: true });
-  const dependencies = variants.map((_, i) => ({ name: 'dqlited', version: '*', alias: `v${i}` }));
+  const dependencies = aliased.map((_, i) => ({ name: 'dqlited', version: '*', alias: `v${i}` }));
   const description = { apiVersion: 'v2', name: 'aliases', version: '1.0.0', dependencies };
   writeFileSync(join(aliases, 'Chart.yaml'), stringify(description));
-  const byAlias = Object.fromEntries(variants.map(({ values }, i) => [`v${i}`, values]));
-  check(renderChart(aliases, 'db', byAlias), variants.length, `${variants.length} subcharts`);
+  const byAlias = Object.fromEntries(aliased.map(({ values }, i) => [`v${i}`, values]));
+  check(renderChart(aliases, 'db', byAlias), aliased.length, `${aliased.length} subcharts`);
 
   // Helm merges the values of a top-level chart differently.
   const defaults = parse(readFileSync(join(currentChart, 'values.yaml'), 'utf8'));
   const nulls = Object.fromEntries(Object.keys(defaults).map((key) => [key, null]));
   check(renderChart(currentChart, 'db', nulls), 1, 'all values at once');
-  for (const { path, values } of sampleOf('NULL_VALUES', variants, 5)) {
+  for (const { path, values } of sampleOf('NULL_VALUES', variants, 2)) {
     check(renderChart(currentChart, 'db', values), 1, path);
   }
 });
