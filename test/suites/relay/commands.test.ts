@@ -12,6 +12,7 @@ import { daemonCommand, program, temporaryDirectory } from '../../support/daemon
 import { sqlite } from '../../support/native-sqlite.ts';
 import { isolatedNetworks } from '../../support/networks.ts';
 import { lastingPort, startServer } from '../../support/server-process.ts';
+import { isNightly, nightlyOnly } from '../../support/settings.ts';
 import type { Node } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { needsHaproxy, runIn, startBalancer } from './load-balancer.ts';
@@ -27,10 +28,10 @@ function takingServers(command: Command, path: readonly string[] = []): string[]
 t.test('every command works through a tunnel to a follower', needsHaproxy, async (t) => {
   const directory = await temporaryDirectory(t);
   const archive = join(directory, 'archive');
-  const { ca, certificates, cluster, flags, ops } = await secureCluster(t, [
-    '--backup-to',
-    archive,
-  ]);
+  const { ca, certificates, cluster, flags, ops } = await secureCluster(
+    t,
+    isNightly ? ['--backup-to', archive] : [],
+  );
   const leader = await cluster.leader();
   const [follower, other] = cluster.nodes.filter((node) => node !== leader) as [Node, Node];
   const [network = ''] = await isolatedNetworks(t, ['10.0.0.9']);
@@ -70,12 +71,42 @@ t.test('every command works through a tunnel to a follower', needsHaproxy, async
     );
     return String(stdout);
   };
+  const checkOtherCluster = async () => {
+    const list = ['database', 'list', '--json', '--servers', leader.address, '--tls-dir', ops];
+    t.strictSame(
+      JSON.parse((await runIn(network, [program, ...list])).stdout),
+      [],
+      'the other cluster is untouched',
+    );
+  };
 
   await check('sql', ['app', "CREATE TABLE t (v); INSERT INTO t VALUES ('first')"]);
-  await check('sql', ['app', '.databases'], 'app');
-  await check('explain', ['app', 'SELECT * FROM t'], 'SCAN');
   await check('dump', ['app', 'app.db']);
   await check('import', ['imported', 'app.db']);
+  const endless =
+    'WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x FROM s) SELECT max(x) FROM s';
+  const running = t.rejects(runIn(network, lineOf('sql', ['app', `BEGIN; ${endless}`])));
+  const onLeader = async () => (await dqlited(['sessions', '--data-dir', leader.directory])).out;
+  await until(
+    async () => /ops.*RECURSIVE/.test(await onLeader()),
+    () => 'the statement runs',
+  );
+  const sessions = await check('sessions', [], /ops.*relayed to the leader/);
+  await check('kill', [/(\d+) +127\S+ +ops.*relayed/.exec(sessions)?.[1] ?? ''], 'closed');
+  await running;
+  await check('status', [], `${leader.address} leads`);
+  await check('cluster list', ['--json'], /("reachable": ?true.*){3}/s);
+  await check('cluster weight', [String(other.id), '7']);
+  await check('cluster describe', [other.address], /weight\W+7/);
+  t.equal((await describeServer(other.address, undefined, cluster.dial)).weight, 7n);
+  // The commands so far have reached the leader, the follower itself and a hidden member.
+  if (!isNightly) {
+    t.pass('the other commands', nightlyOnly);
+    return checkOtherCluster();
+  }
+
+  await check('sql', ['app', '.databases'], 'app');
+  await check('explain', ['app', 'SELECT * FROM t'], 'SCAN');
   await check('database create', ['created']);
   await check('database drop', ['created', '--yes']);
   await check('database copy', ['imported', 'copied']);
@@ -139,18 +170,6 @@ t.test('every command works through a tunnel to a follower', needsHaproxy, async
   await check('sql', ['app', '.dump'], "'first'");
   await check('backup erase', ['created', '--from', archive, '--yes'], /^(?!.*warning)/s);
 
-  const endless =
-    'WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x FROM s) SELECT max(x) FROM s';
-  const running = t.rejects(runIn(network, lineOf('sql', ['app', `BEGIN; ${endless}`])));
-  const onLeader = async () => (await dqlited(['sessions', '--data-dir', leader.directory])).out;
-  await until(
-    async () => /ops.*RECURSIVE/.test(await onLeader()),
-    () => 'the statement runs',
-  );
-  const sessions = await check('sessions', [], /ops.*relayed to the leader/);
-  await check('kill', [/(\d+) +127\S+ +ops.*relayed/.exec(sessions)?.[1] ?? ''], 'closed');
-  await running;
-  await check('status', [], `${leader.address} leads`);
   await check('health', [], 'the databases are open');
   await check('top', [], `follows ${leader.address}`);
   await check('statements', ['app'], 'DELETE FROM t');
@@ -159,12 +178,8 @@ t.test('every command works through a tunnel to a follower', needsHaproxy, async
   await check('cluster upgrade-check', [], other.address);
   await check('cluster invite', ['--dir', certificates], '--join');
   await check('cluster leader', [], leader.address);
-  await check('cluster list', ['--json'], /("reachable": ?true.*){3}/s);
   await check('cluster weight', [leader.address, '5']);
-  await check('cluster weight', [String(other.id), '7']);
   await check('cluster describe', [], /weight\W+5/);
-  await check('cluster describe', [other.address], /weight\W+7/);
-  t.equal((await describeServer(other.address, undefined, cluster.dial)).weight, 7n);
   await check('cluster transfer', [String(other.id)], `${other.address} is now the leader`);
   await check('sql', ['restored', 'SELECT v FROM t'], 'first');
   const port = await lastingPort();
@@ -185,10 +200,5 @@ t.test('every command works through a tunnel to a follower', needsHaproxy, async
     await createProgram({ in: stream, out: stream, err: stream, environment: {} }, ''),
   );
   t.strictSame([...tried].sort(), all.sort(), `all ${all.length} commands were tried`);
-  const list = ['database', 'list', '--json', '--servers', leader.address, '--tls-dir', ops];
-  t.strictSame(
-    JSON.parse((await runIn(network, [program, ...list])).stdout),
-    [],
-    'the other cluster is untouched',
-  );
+  await checkOtherCluster();
 });
