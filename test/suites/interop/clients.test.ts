@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import t from 'tap';
 import { daemonFor, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
-import { ciOnly } from '../../support/settings.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 import { cNodeMissing, startCNode } from './c-node.ts';
 import { goReport, pythonReport } from './reports.ts';
 import { shellSession } from './shell-session.ts';
@@ -50,16 +50,16 @@ const programs: readonly Program[] = [
   },
 ];
 
-for (const { name, tool, report } of programs) {
+const shared = await daemonFor(t);
+for (const [i, { name, tool, report }] of programs.entries()) {
   t.test(`a program on ${name} works unchanged`, { skip: tool.missing ?? false }, async (t) => {
-    const daemon = await daemonFor(t);
-    t.same(await reportOf(tool, daemon, 'app'), report('app'));
+    t.same(await reportOf(tool, shared, `app${i}`), report(`app${i}`));
   });
 }
 
 // Run the same programs against a C dqlite server, to check that the programs and their expected
 // reports are themselves correct.
-const skip = cNodeMissing() ?? ciOnly.skip;
+const skip = nightlyOnly.skip || (cNodeMissing() ?? false);
 t.test('the same programs work on a C server', { skip }, async (t) => {
   const node = await startCNode({ directory: await temporaryDirectory(t) });
   t.teardown(() => node.kill());

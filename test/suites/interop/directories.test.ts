@@ -4,6 +4,7 @@ import t from 'tap';
 import { convertToC } from '../../../src/admin/offline/conversion.ts';
 import { daemonCommand, temporaryDirectory } from '../../support/daemon.ts';
 import { freePort, type ServerCommand, startServer } from '../../support/server-process.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { cNodeCommand, cNodeMissing } from './c-node.ts';
 
@@ -25,30 +26,34 @@ const commandOf: Record<Kind, (directory: string, port: number) => ServerCommand
 
 t.setTimeout(300_000);
 
-for (const [first, second] of [
-  ['a C server', 'a C server'],
-  ['a C server', 'dqlited'],
-  ['dqlited', 'a C server'],
-] as const) {
-  for (const end of ['stop', 'kill'] as const) {
-    t.test(
-      `${second} continues the directory of ${first} after a ${end}, and back again`,
-      { skip: cNodeMissing() ?? false },
-      async (t) => {
-        const directory = await temporaryDirectory(t);
-        const port = await freePort();
-        let rows = 0;
-        for (const kind of [first, second, first]) {
-          const server = await startServer(commandOf[kind](directory, port));
-          t.teardown(() => server.kill());
-          t.same(await contents(port), [rows, rows], `${kind} finds ${rows} rows`);
-          rows = await write(port, rows);
-          await server[end]();
-          if (kind === 'dqlited') await convertToC(directory);
-        }
-      },
-    );
-  }
+/** Each goes there and back, so the first two cover both directions after both kinds of end. */
+const changes = [
+  ['a C server', 'dqlited', 'kill'],
+  ['a C server', 'dqlited', 'stop'],
+  ['dqlited', 'a C server', 'kill'],
+  ['dqlited', 'a C server', 'stop'],
+  ['a C server', 'a C server', 'kill'],
+  ['a C server', 'a C server', 'stop'],
+] as const;
+
+for (const [first, second, end] of sampleOf('DIRECTORY_CHANGES', changes, 2)) {
+  t.test(
+    `${second} continues the directory of ${first} after a ${end}, and back again`,
+    { skip: cNodeMissing() ?? false },
+    async (t) => {
+      const directory = await temporaryDirectory(t);
+      const port = await freePort();
+      let rows = 0;
+      for (const kind of [first, second, first]) {
+        const server = await startServer(commandOf[kind](directory, port));
+        t.teardown(() => server.kill());
+        t.same(await contents(port), [rows, rows], `${kind} finds ${rows} rows`);
+        rows = await write(port, rows);
+        await server[end]();
+        if (kind === 'dqlited') await convertToC(directory);
+      }
+    },
+  );
 }
 
 /**

@@ -8,6 +8,7 @@ import { Databases } from '../../../src/admin/databases.ts';
 import { LeaderAccess } from '../../../src/admin/leader-access.ts';
 import { connectTo } from '../../../src/runtime/native/endpoints.ts';
 import { daemonFor } from '../../support/daemon.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { nodePackages, prismaPackages, pythonProgram, type Tool } from './tools.ts';
 
@@ -22,6 +23,7 @@ const schema = `CREATE TABLE parent (id INTEGER NOT NULL PRIMARY KEY AUTOINCREME
 
 interface Orm {
   readonly install: () => Tool;
+  readonly skip?: string | boolean;
   /** Returns the command line, given the tool's `command` and the database's address and path. */
   readonly command: (tool: string, place: string) => [string, ...string[]];
 }
@@ -45,25 +47,27 @@ const orms: Readonly<Record<string, Orm>> = {
     install: () => nodePackages(join(import.meta.dirname, 'http')),
     command: inNode('drizzle'),
   },
-  Prisma: { install: prismaPackages, command: inNode('prisma') },
+  Prisma: { install: prismaPackages, command: inNode('prisma'), ...nightlyOnly },
 };
 
-for (const [name, { command, install }] of Object.entries(orms)) {
-  const tool = install();
-  const skip = tool.missing ?? false;
+// Any statement that has to wait for the lock fails immediately. With `--sql-threads 0`, a write
+// that a busy machine delays does not move to an SQL thread, for which it would take the lock.
+const daemon = await daemonFor(t, ['--busy-timeout', '0', '--sql-threads', '0']);
+
+for (const [name, { command, install, skip: leftOut }] of Object.entries(orms)) {
+  const tool = leftOut ? undefined : install();
+  const skip = leftOut || (tool.missing ?? false);
   t.test(`${name} creates parents with children without the lock`, { skip }, async (t) => {
     if (tool.missing !== undefined) return;
-    // Any statement that has to wait for the lock fails immediately. With `--sql-threads 0`, a write
-    // that a busy machine delays does not move to an SQL thread, for which it would take the lock.
-    const daemon = await daemonFor(t, ['--busy-timeout', '0', '--sql-threads', '0']);
-    const connection = await SqlConnection.open(daemon.port, 'app');
+    const database = name.toLowerCase();
+    const connection = await SqlConnection.open(daemon.port, database);
     t.teardown(() => connection.close());
     await connection.exec(schema);
     const databases = new Databases(new LeaderAccess([daemon.address], connectTo, undefined));
-    await databases.set('app', 'transactions', 'concurrent');
-    await databases.set('app', 'ids', 'reserved');
+    await databases.set(database, 'transactions', 'concurrent');
+    await databases.set(database, 'ids', 'reserved');
 
-    const [program, ...args] = command(tool.command, `${daemon.address}/app`);
+    const [program, ...args] = command(tool.command, `${daemon.address}/${database}`);
     const { stdout } = await promisify(execFile)(program, [...args, String(clients)]);
     const seen = (JSON.parse(stdout) as [string, number, ...number[]][]).flatMap(
       ([client, parent, ...children]) => children.map((child) => `${client} ${parent} ${child}`),
