@@ -10,7 +10,7 @@ import { nodePackages } from './tools.ts';
 // The first run installs the packages.
 t.setTimeout(600_000);
 
-const packages = nodePackages(join(import.meta.dirname, '../../../examples/notes'));
+const packages = nodePackages(join(import.meta.dirname, 'http'));
 
 t.test('Drizzle works on the client', { skip: packages.missing ?? false }, async (t) => {
   if (packages.missing !== undefined) return;

@@ -1,11 +1,13 @@
 // Plan: long, downloads
 
 import { spawn } from 'node:child_process';
-import { copyFileSync } from 'node:fs';
+import { copyFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { temporaryDirectory } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
 import { freePort } from '../../support/server-process.ts';
+import { isNightly } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { nodePackages } from './tools.ts';
 
@@ -13,15 +15,17 @@ import { nodePackages } from './tools.ts';
 t.setTimeout(600_000);
 
 const source = join(import.meta.dirname, '../../../examples/notes');
-const packages = nodePackages(source);
+// Drizzle is slow to install, and other tests have already installed it in `http`.
+const packages = nodePackages(isNightly ? source : join(import.meta.dirname, 'http'));
 
 t.test(
   'the example application loses no note when the server that it uses dies',
   { skip: packages.missing ?? false },
   async (t) => {
     if (packages.missing !== undefined) return;
-    const directory = packages.command;
-    for (const file of ['app.js', 'database.js'])
+    const directory = await temporaryDirectory(t);
+    symlinkSync(join(packages.command, 'node_modules'), join(directory, 'node_modules'));
+    for (const file of ['app.js', 'database.js', 'package.json'])
       copyFileSync(join(source, file), join(directory, file));
     const cluster = await TestCluster.of(t, 3);
     const leader = await cluster.leader();
