@@ -16,7 +16,7 @@ import { auditOf } from '../../support/audit.ts';
 import { daemonCommand, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { replaceFile } from '../../support/replace-file.ts';
 import { lastingPort, launchServer } from '../../support/server-process.ts';
-import { ciOnly } from '../../support/settings.ts';
+import { ciOnly, nightlyOnly } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { suspend } from '../../support/suspend.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
@@ -147,10 +147,11 @@ t.test('a relayed session', async (t) => {
 
   await t.test('is told that a request crossing a shutdown was not executed', async (t) => {
     for (const role of ['relay', 'leader']) {
-      const cluster = await TestCluster.of(t, 3, balanced);
+      for (const node of cluster.nodes) if (!node.process.running) await cluster.start(node);
+      await cluster.untilApplied();
       const server = (await rolesOf(cluster))[role === 'leader' ? 0 : 1];
       const client = await open(t, server);
-      await client.exec('CREATE TABLE t (v)');
+      await client.exec('INSERT INTO t VALUES (4)');
       await Promise.all([t.rejects(client.next(), { code: 10250 }, role), server.process.stop()]);
     }
   });
@@ -221,7 +222,7 @@ t.test("a relayed client has its own identity, and the leader's permissions for 
   );
 });
 
-t.test('a clone relays nothing to its original', async (t) => {
+t.test('a clone relays nothing to its original', nightlyOnly, async (t) => {
   // By default, the clone would not even start.
   const movable = [...balanced, '--moves', 'auto'];
   const cluster = await TestCluster.of(t, 3, movable);
