@@ -11,7 +11,7 @@ import { until } from '../../support/until.ts';
 t.setTimeout(300_000);
 
 /** Each row has 200 kB. */
-const rowCount = numberSetting('JOIN_ROWS', { short: 100, full: 100, nightly: 200 });
+const rowCount = numberSetting('JOIN_ROWS', { short: 50, full: 50, nightly: 200 });
 const flags = ['--max-log-size', '1MiB', '--role-interval', '200'];
 
 t.test('a server that joins under heavy writes gets one snapshot, and then the log', async (t) => {

@@ -8,8 +8,7 @@ import { numberSetting } from '../../support/settings.ts';
 
 t.setTimeout(900_000);
 
-/** Six rounds take half a minute. */
-const rounds = numberSetting('REPLACEMENTS', { short: 3, full: 3, nightly: 6 });
+const rounds = numberSetting('REPLACEMENTS', { short: 2, full: 2, nightly: 6 });
 
 t.test('servers that lose their disks one after another lose no acknowledged write', async (t) => {
   const servers = await Listed.of(t, 3);

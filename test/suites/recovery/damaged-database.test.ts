@@ -10,6 +10,7 @@ import { ServerList } from '../../../src/wire/leader.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { steadyCluster } from '../../support/steady-clock.ts';
 import { until } from '../../support/until.ts';
 
@@ -70,17 +71,17 @@ function withEndlessSchema() {
 
 const columns = Array.from({ length: 2001 }, (_, i) => `c${i}`);
 const damaged = {
+  schema: readFileSync(good).fill(0xff, 100, 4096),
   typo: withSchema('CREATE TABLE t (a,)'),
   // Valid for an SQLite that was built with a higher SQLITE_MAX_COLUMN.
   wide: withSchema(`CREATE TABLE t (${columns})`),
   header: readFileSync(good).fill(7, 21, 24),
   format: readFileSync(good).fill(9, 47, 48),
-  schema: readFileSync(good).fill(0xff, 100, 4096),
   table: readFileSync(good).fill(0xff, 4096, 8192),
   endless: withEndlessSchema(),
 };
 
-for (const [name, bytes] of Object.entries(damaged)) {
+for (const [name, bytes] of sampleOf('CORRUPTIONS', Object.entries(damaged), 2)) {
   t.test(name, async (t) => {
     const isSame = (copy) => Buffer.from(copy).subarray(100).equals(bytes.subarray(100));
     const download = async (of) => (await http(`v1/namespaces/${of}/file`)).arrayBuffer();

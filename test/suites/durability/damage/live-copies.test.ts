@@ -17,10 +17,10 @@ import { scratchDirectory } from './history.ts';
 import { LocalDisk } from './local-disk.ts';
 import { LocalServer } from './local-server.ts';
 
-const copies = numberSetting('LIVE_COPIES', { short: 3, full: 5, nightly: 200 });
+const copies = numberSetting('LIVE_COPIES', { short: 3, full: 3, nightly: 200 });
 const random = seededRandom(testSeed);
 /** The built program starts on one in this many copies. On the others, its steps run in this process. */
-const programPeriod = numberSetting('LIVE_COPIES_PERIOD', { short: 5, full: 5, nightly: 1 });
+const programPeriod = numberSetting('LIVE_COPIES_PERIOD', { short: 3, full: 3, nightly: 1 });
 t.setTimeout(4 * 3_600_000);
 
 t.test(

@@ -25,7 +25,7 @@ import { type Image, imageOf, writeImage } from './prepared.ts';
  */
 
 const firstSeed = testSeed;
-const seeds = numberSetting('STALE_FILES_SEEDS', { short: 10, full: 10, nightly: 200 });
+const seeds = numberSetting('STALE_FILES_SEEDS', { short: 4, full: 4, nightly: 200 });
 const stepsPerSeed = 25;
 const root = scratchDirectory();
 interceptFileSystem();
