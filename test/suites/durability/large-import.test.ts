@@ -16,12 +16,10 @@ t.setTimeout(180_000);
 const kills = numberSetting('IMPORT_KILLS', { short: 1, full: 1, nightly: 4 });
 const seed = testSeed;
 
-const rows = 16_000;
-/**
- * The file to import has 16,000 page-sized rows (about 64 MiB), which is four times this memory
- * limit.
- */
-const flags = ['--memory', '16MiB'];
+const memoryMib = numberSetting('IMPORT_MEMORY_MIB', { short: 8, full: 8, nightly: 16 });
+/** The rows are page-sized, so the file to import is about four times as large as the memory. */
+const rows = 1000 * memoryMib;
+const flags = ['--memory', `${memoryMib}MiB`];
 const summary = 'SELECT count(*), sum(length(v)), sum(unicode(substr(v, -1))) FROM t';
 
 t.test('a file larger than the memory becomes a database, or nothing changes', async (t) => {
@@ -74,6 +72,7 @@ t.test('a file larger than the memory becomes a database, or nothing changes', a
     // (`wholes` counts these), the old content must never come back.
     if (code === 0 || wholes > 0) t.equal(found, newContent);
   }
-  t.match(await load('second'), { code: 0 });
+  const last = await load('second');
+  t.equal(last.code, 0, last.err);
   t.equal(await contentOf('second'), newContent);
 });

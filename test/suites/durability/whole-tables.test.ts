@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { temporaryDirectory } from '../../support/daemon.ts';
-import { numberSetting, testSeed } from '../../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
 import { changeWholeTables } from './whole-tables.ts';
 
 // This test runs statements that change whole tables, while it kills the server.
@@ -12,6 +12,9 @@ import { changeWholeTables } from './whole-tables.ts';
 const kills = numberSetting('WHOLE_KILLS', 1);
 const megabytes = numberSetting('WHOLE_MEGABYTES', { short: 3, full: 3, nightly: 20 });
 const seed = testSeed;
+const statements = ['import', 'UPDATE', 'CREATE INDEX', 'VACUUM'];
+// The import comes last, because large-import.test.ts interrupts one too.
+const killed = sampleOf('WHOLE_KILLED', ['UPDATE', 'VACUUM', 'CREATE INDEX', 'import'], 2);
 
 t.setTimeout(300_000);
 
@@ -23,12 +26,13 @@ t.test('an import, UPDATE, CREATE INDEX and VACUUM happen as a whole or not at a
     memory: `${Math.floor(0.8 * megabytes)}MiB`,
     servers: 1,
     kills,
+    spared: statements.filter((name) => !killed.includes(name)),
     seed,
     directory: join(await temporaryDirectory(t), 'run'),
     progress: (line) => t.comment(line),
   });
   t.same(
     figures.map(({ name, startMs }) => [name, startMs.length]),
-    ['import', 'UPDATE', 'CREATE INDEX', 'VACUUM'].map((name) => [name, kills]),
+    statements.map((name) => [name, killed.includes(name) ? kills : 0]),
   );
 });

@@ -26,6 +26,8 @@ export interface WholeTablesOptions {
   readonly memory: string;
   /** The number of times that servers are killed during each statement. */
   readonly kills: number;
+  /** The names of the statements that run without kills. */
+  readonly spared?: readonly string[];
   readonly seed: number;
   /** Called with a line for each step. */
   readonly progress: (line: string) => void;
@@ -128,6 +130,7 @@ class Run {
       const one = await this.#measure(name, statement);
       figures.push(one);
       this.#options.progress(`${name}: ${JSON.stringify(one)}`);
+      if (this.#options.spared?.includes(name)) continue;
       let hasHappened = true;
       for (let i = 0; i < this.#options.kills; i++) {
         hasHappened = await this.#killDuring(statement, one);
