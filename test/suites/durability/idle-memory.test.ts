@@ -6,6 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 
 t.setTimeout(600_000);
@@ -19,7 +20,10 @@ t.jobs = 2;
 const flags = ['--max-log-size', '20MiB'];
 
 const megabyte = 1_000_000;
-/** At about 1 kB per row, this makes a 300 MB table. */
+/**
+ * At about 1 kB per row, this makes a 300 MB table. It cannot be much smaller, because the server
+ * only replaces an old snapshot that is larger than 64 MiB.
+ */
 const rows = 300_000;
 
 t.test('an idle server gives the memory and the disk space of deleted rows back', async (t) => {
@@ -53,7 +57,7 @@ t.test('an idle server gives the memory and the disk space of deleted rows back'
   reader.close();
 });
 
-t.test('an idle server gives the memory of a dropped table back', async (t) => {
+t.test('an idle server gives the memory of a dropped table back', nightlyOnly, async (t) => {
   const directory = await temporaryDirectory(t);
   const server = await startDaemon({ directory, flags });
   t.teardown(() => server.kill());

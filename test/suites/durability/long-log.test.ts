@@ -4,10 +4,14 @@ import t from 'tap';
 import { readEntries } from '../../../src/raft/describe.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort } from '../../support/ports.ts';
+import { numberSetting } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { fingerprint, insert8MiB } from './large-data.ts';
 
 t.setTimeout(120_000);
+
+/** Steps of 8 MiB. Together, they exceed the 64 MiB of log that a running server keeps in memory. */
+const steps = numberSetting('LONG_LOG_STEPS', { short: 10, full: 10, nightly: 13 });
 
 /** Prevent snapshots and checkpoints, so that the log holds everything. */
 const flags = [
@@ -28,7 +32,7 @@ t.test('a start leaves the pages of a long log on the disk, and applies all of i
   t.teardown(() => server.kill());
   let connection = await SqlConnection.open(port, 'long');
   await connection.exec('CREATE TABLE t (id INTEGER PRIMARY KEY, a BLOB)');
-  for (let i = 0; i < 13; i++) await connection.exec(insert8MiB);
+  for (let i = 0; i < steps; i++) await connection.exec(insert8MiB);
   await connection.exec('UPDATE t SET a = randomblob(3900) WHERE id % 1000 = 7');
   const expected = await connection.query(fingerprint);
   connection.close();
