@@ -50,8 +50,11 @@ t.test('each kind of request is refused to those who may not send it', async (t)
   let harness = await shop();
   for (const [name, row] of Object.entries(rows)) {
     for (const role of Object.keys(roles) as Role[]) {
+      const { length } = harness.consensus.proposed;
       const response = await responseTo(harness, role, row);
-      if (!isRefusal(response)) harness = await shop();
+      // Only a write or a lease can affect the response to a later request.
+      const hasChanged = harness.consensus.proposed.length > length || name === 'claimLease';
+      if (hasChanged && !isRefusal(response)) harness = await shop();
       t.equal(!isRefusal(response), row.allowed.includes(role), `${role}: ${name}: ${response}`);
     }
   }

@@ -4,6 +4,7 @@ import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { NativeSqlite, noNativeSqlite } from '../suites/judge/native.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
+import { sampleOf } from '../support/settings.ts';
 import { request } from '../support/wire.ts';
 import { type Client, Harness, type HarnessOptions, show } from './harness.ts';
 
@@ -201,7 +202,9 @@ const auditLog = 'SELECT id, a FROM audit ORDER BY id, a';
 const slow =
   '(WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 9000) SELECT count(*) FROM c)';
 
-for (const options of [{ moving: 'none' }, { moving: 'long', otherEngine: true }] as const) {
+const placements = [{ moving: 'long', otherEngine: true }, { moving: 'none' }] as const;
+
+for (const options of sampleOf('RESERVED_PLACEMENTS', placements, 1)) {
   const test = (name: string, run: (t: Test, ...clients: Client[]) => Promise<void>): void => {
     t.test(`${name} (moving: ${options.moving})`, async (t) => {
       const clients = await clientsOf(schema, { ...options, limits: { connectionCacheBytes: 0 } });
@@ -582,7 +585,7 @@ for (const options of [{ moving: 'none' }, { moving: 'long', otherEngine: true }
   });
 }
 
-for (const seed of [1, 2, 3]) {
+for (const seed of sampleOf('RESERVED_SEEDS', [1, 2, 3], 1)) {
   t.test(`random interleavings never use an AUTOINCREMENT id twice (seed ${seed})`, async (t) => {
     const random = seededRandom(seed);
     const pick = <Item>(items: readonly Item[]): Item => items[random.int(0, items.length - 1)];

@@ -276,7 +276,7 @@ async function recover(life: Life, found: MemoryDisk, random: Random): Promise<s
 }
 
 /** Each seed yields about 300 crashes, each of which is recovered three times. */
-const seeds = numberSetting('CRASH_SEEDS', { short: 2, full: 2, nightly: 10 });
+const seeds = numberSetting('CRASH_SEEDS', { short: 1, full: 1, nightly: 10 });
 
 t.setTimeout(300_000);
 
@@ -293,7 +293,7 @@ t.test('a crash at any disk operation loses no acknowledged write', async (t) =>
       states += 3;
     }
   }
-  t.ok(states > 1000, `${states} states`);
+  t.ok(states > 500 * Math.min(seeds, 2), `${states} states`);
 });
 
 t.test(

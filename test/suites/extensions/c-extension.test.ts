@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { build, buildScript, needsCompiler as options } from './c-build.ts';
 
@@ -20,8 +21,13 @@ t.test('the build names the missing tools', async (t) => {
   t.match(result, { status: 1, stderr: /install cargo, clang-19, lld-19/ });
 });
 
-t.test('the build gives the same bytes from another directory', options, async (t) => {
+t.test('the build takes an extension', options, async (t) => {
   t.match(build('--with', source, '--out', engine), { status: 0 });
+});
+
+const nightly = { ...options, skip: nightlyOnly.skip || options.skip };
+
+t.test('the build gives the same bytes from another directory', nightly, async (t) => {
   const [copy, again] = [join(directory, 'sandbox.c'), join(directory, 'again.wasm')];
   copyFileSync(source, copy);
   t.match(build('--with', copy, '--out', again), { status: 0 });
@@ -30,7 +36,7 @@ t.test('the build gives the same bytes from another directory', options, async (
   t.match(build('--with', copy, '--out', again), { status: 1, stderr: /no entry point/ });
 });
 
-t.test('the build takes include directories', options, async (t) => {
+t.test('the build takes include directories', nightly, async (t) => {
   const [headers, main] = [join(directory, 'headers'), join(directory, 'main.c')];
   mkdirSync(headers);
   writeFileSync(join(headers, 'part.h'), '#define CODE 0');
@@ -61,11 +67,10 @@ t.test('the extension has no files, and a trap loses no committed row', options,
     t.match(await sql('SELECT count(*), max(n) FROM t'), { out: `${before + 1}|committed\n` });
   }
   t.match(await sql('PRAGMA integrity_check'), { out: 'ok\n' });
-});
 
-t.test('a client cannot install a tokenizer', options, async (t) => {
-  const { port } = await daemonFor(t, ['--engine', engine]);
-  const connection = await SqlConnection.open(port, 'app');
-  t.teardown(() => connection.close());
-  await t.rejects(connection.query("SELECT FTS3_tokenizer('own', ?)", [null]), /not authorized/);
+  await t.test('a client cannot install a tokenizer', async (t) => {
+    const connection = await SqlConnection.open(port, 'app');
+    t.teardown(() => connection.close());
+    await t.rejects(connection.query("SELECT FTS3_tokenizer('own', ?)", [null]), /not authorized/);
+  });
 });

@@ -16,8 +16,8 @@ import { numberSetting, testSeed } from '../../support/settings.ts';
 import { application, noNative, startNative } from './native.ts';
 import { checks, readOf, schema, writeOf } from './workload.ts';
 
-const seeds = numberSetting('MODULE_SEEDS', { short: 4, full: 4, nightly: 200 });
-const turnsPerProgram = 40;
+const seeds = numberSetting('MODULE_SEEDS', { short: 3, full: 3, nightly: 200 });
+const turnsPerProgram = numberSetting('MODULE_TURNS', { short: 15, full: 15, nightly: 40 });
 
 /** Returns one session's next statements, which leave no transaction open. */
 function turnOf(random): string[] {
