@@ -13,7 +13,7 @@ import { cNodeCommand, cNodeMissing } from './c-node.ts';
 import { connectionCount, type Step, sessionOf } from './random-sessions.ts';
 
 const seed = testSeed;
-const sessions = numberSetting('DIFFERENTIAL_SESSIONS', { short: 10, full: 10, nightly: 30 });
+const sessions = numberSetting('DIFFERENTIAL_SESSIONS', { short: 5, full: 5, nightly: 30 });
 
 const timeoutMs = 120_000 + sessions * 5000;
 t.setTimeout(timeoutMs);

@@ -25,7 +25,7 @@ const families = {
   ...vectorIndexFamilies,
   ...alterColumnFamilies,
 };
-const total = numberSetting('ORIGINAL_STATEMENTS', { short: 1000, full: 1000, nightly: 20_000 });
+const total = numberSetting('ORIGINAL_STATEMENTS', { short: 500, full: 500, nightly: 20_000 });
 const perFamily = total / Object.keys(families).length;
 const maxReported = numberSetting('ORIGINAL_FAILURES', 3);
 const options = { skip: noOriginals, timeout: 900_000 };

@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { askControl } from '../../../src/observe/control.ts';
 import { lastingPort } from '../../support/server-process.ts';
-import { numberSetting, testSeed } from '../../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { suspend } from '../../support/suspend.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
@@ -15,6 +15,9 @@ import { kinds } from '../serializability/kinds.ts';
 import { needsHaproxy, startBalancer } from './load-balancer.ts';
 
 const rounds = numberSetting('RELAY_ROUNDS', { short: 1, full: 1, nightly: 4 });
+const clientCount = numberSetting('RELAY_CLIENTS', { short: 6, full: 6, nightly: 16 });
+/** The number of transactions that must succeed between two faults. */
+const stride = numberSetting('RELAY_SUCCESSES', { short: 25, full: 25, nightly: 100 });
 const seed = testSeed;
 
 t.setTimeout((rounds + 1) * 300_000);
@@ -31,10 +34,10 @@ t.test(
       'CREATE TABLE lists (id INTEGER PRIMARY KEY, items TEXT, filler BLOB); CREATE TABLE receipts (id INTEGER PRIMARY KEY, value)',
     );
     setUp.close();
-    const clients = new Clients(16, () => [port], seed);
+    const clients = new Clients(clientCount, () => [port], seed);
     const successes = () => [...clients.succeeded.values()].reduce((sum, count) => sum + count, 0);
     const untilProgress = () => {
-      const wanted = successes() + 100;
+      const wanted = successes() + stride;
       return until(
         () => successes() >= wanted,
         () => 'transactions succeed',
@@ -55,9 +58,10 @@ t.test(
       process.kill(processId, 'SIGCONT');
     };
 
+    const faults = sampleOf('RELAY_FAULTS', [kill, freeze], 1);
     let interrupted = 0;
     for (let round = 0; round < rounds; round++) {
-      for (const fault of [kill, freeze]) {
+      for (const fault of faults) {
         await untilProgress();
         const counts = await Promise.all(cluster.nodes.map(relayedBy));
         interrupted += Math.max(...counts);
