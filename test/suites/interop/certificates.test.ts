@@ -3,7 +3,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import t, { type Test } from 'tap';
+import t from 'tap';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 import { goReport } from './reports.ts';
@@ -14,18 +14,15 @@ const deadlineMs = 60_000;
 
 t.setTimeout(300_000);
 
-/** Starts a server with certificates from `dqlited cert`. Clients must also present one. */
-async function serverWithTls(t: Test): Promise<{ address: string; certificates: string }> {
-  const certificates = join(await temporaryDirectory(t), 'certs');
-  t.equal((await dqlited(['cert', 'init', '127.0.0.1', '--dir', certificates])).code, 0);
-  const { address } = await daemonFor(t, ['--tls-dir', join(certificates, '127.0.0.1')]);
-  return { address, certificates };
-}
+// The server has certificates from `dqlited cert`. Clients must also present one.
+const certificates = join(await temporaryDirectory(t), 'certs');
+const { code } = await dqlited(['cert', 'init', '127.0.0.1', '--dir', certificates]);
+const { address } = await daemonFor(t, ['--tls-dir', join(certificates, '127.0.0.1')]);
+t.equal(code, 0);
 
 const go = goProgram(join(import.meta.dirname, 'go/v3'));
 t.test('a program on go-dqlite works over TLS', { skip: go.missing ?? false }, async (t) => {
   if (go.missing !== undefined) return;
-  const { address, certificates } = await serverWithTls(t);
   const args = [...go.args, address, 'app', join(certificates, 'ops')];
   const { stdout } = await execute(go.command, args, { timeout: deadlineMs });
   t.same(JSON.parse(stdout), goReport('app', 300));
@@ -33,7 +30,6 @@ t.test('a program on go-dqlite works over TLS', { skip: go.missing ?? false }, a
 
 const shell = shellProgram();
 t.test('the dqlite shell accepts our certificates', { skip: shell.missing ?? false }, async (t) => {
-  const { address, certificates } = await serverWithTls(t);
   const own = join(certificates, 'ops');
   const args = ['--cert', join(own, 'tls.crt'), '--key', join(own, 'tls.key'), '-s', address];
 
@@ -50,7 +46,6 @@ t.test(
   { skip: python.missing ?? false },
   async (t) => {
     if (python.missing !== undefined) return;
-    const { address, certificates } = await serverWithTls(t);
     const program = join(import.meta.dirname, 'python/over-tls.py');
 
     const args = [program, address, join(certificates, 'ops'), 'SELECT 40 + 2'];
