@@ -1,11 +1,12 @@
 // Plan: long, both-nodes, downloads
 
 // SQLite documents the signals at which the extension commits, but not what it does with their errors.
-// Each scenario therefore runs with several versions of SQLite. Add new versions to `drivers`.
+// The nightly run therefore tries several versions of SQLite. Add new versions to `drivers`.
 import t from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
+import { sampleOf } from '../support/settings.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
 import { until } from '../support/until.ts';
 import { Application, drivers } from './application.ts';
@@ -25,7 +26,7 @@ const modes = [
   ['PRAGMA journal_mode=DELETE', 'PRAGMA journal_mode=WAL'],
 ];
 
-for (const [index, [name, driver]] of Object.entries(drivers).entries()) {
+for (const [index, [name, driver]] of sampleOf('DRIVERS', Object.entries(drivers), 1).entries()) {
   await t.test(name, async (t) => {
     const database = `app${index}`;
     const proxy = await FaultyProxy.before(t, [daemon.address]);

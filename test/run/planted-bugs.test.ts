@@ -16,6 +16,8 @@ import { sampleOf } from '../support/settings.ts';
 
 t.setTimeout(3600_000);
 
+const { compiledPath, compileTests } = await import(join(root, 'scripts/runner/compile-tests.mjs'));
+
 const transaction = 'src/run/server/page-transaction.ts';
 const client = 'src/run/page-client.ts';
 const extension = 'native-aio/vfs/src/database.rs';
@@ -118,7 +120,8 @@ for (const bug of sampleOf('PLANTED_BUGS', serverBugs, 1)) {
 for (const bug of sampleOf('PLANTED_BUGS', clientBugs, 1)) {
   t.test(bug.why, async (t) => {
     const variable = `TEST_PROGRAM=${await programWith(t, bug)}`;
-    const test = [process.execPath, '--import=tsx', 'test/run/commit-point.test.ts'];
+    await compileTests();
+    const test = [process.execPath, compiledPath('test/run/commit-point.test.ts')];
     const { stdout } = await execute(root, 'env', variable, ...test).catch((failure) => failure);
     t.ok(failuresIn(stdout).includes(bug.caughtBy), bug.caughtBy);
     t.match(
