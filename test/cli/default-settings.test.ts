@@ -3,6 +3,7 @@
 import t from 'tap';
 import { databaseSettingTable } from '../../src/protocol/database-settings.ts';
 import { dqlited } from '../support/command-line.ts';
+import { numberSetting } from '../support/settings.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
 import { Subscriber } from '../support/subscriber.ts';
 import { TestCluster } from '../support/test-cluster.ts';
@@ -34,7 +35,8 @@ function commandsFor(cluster: TestCluster) {
 }
 
 t.test('defaults apply to every database without a value of its own', async (t) => {
-  const cluster = await TestCluster.of(t, 3);
+  const size = numberSetting('SETTINGS_SERVERS', { short: 1, full: 1, nightly: 3 });
+  const cluster = await TestCluster.of(t, size);
   const { get, run } = commandsFor(cluster);
   for (const name of ['plain', 'own']) await run('sql', name, 'CREATE TABLE t (a)');
   for (const name of Object.keys(builtIn)) {
@@ -76,7 +78,7 @@ t.test('defaults apply to every database without a value of its own', async (t) 
     await run('database', 'rename', 'plain', 'plain2');
     await run('database', 'set', '--default', 'ids', 'default');
     await run('database', 'set', 'own2', 'transactions', 'default');
-    await run('cluster', 'transfer');
+    if (size > 1) await run('cluster', 'transfer');
     t.strictSame(await get('own2'), { ...builtIn, transactions: 'concurrent' });
     t.strictSame(await get('plain2'), { ...changed, ids: 'ordered' });
   });

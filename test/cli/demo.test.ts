@@ -10,6 +10,7 @@ import { DemoLoad, demoDatabase } from '../../src/cli/demo/load.ts';
 import { ScriptedServer } from '../client/scripted-server.ts';
 import { daemonFor, program } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
+import { nightlyOnly } from '../support/settings.ts';
 
 /** Outlasts the minute after which a demo gives up on its start, so that a failure shows its reason. */
 const deadlineMs = 70_000;
@@ -90,7 +91,7 @@ async function nothingRemains(processIds: readonly number[], directory: string):
 
 const allIsThere = /\d writes were acknowledged, and every one of them is there\./;
 
-t.test('the demo ends after the given time, and leaves nothing behind', async (t) => {
+t.test('the demo ends after the given time, and leaves nothing behind', nightlyOnly, async (t) => {
   const demo = new Demo(t, ['--seconds', '2']);
   const servers = await demo.processIds();
   const directory = directoryOf(servers[0] ?? 0);
@@ -104,6 +105,7 @@ t.test('the demo ends after the given time, and leaves nothing behind', async (t
 t.test('another server leads after kill -9 of the leader, and no write is lost', async (t) => {
   const demo = new Demo(t);
   const servers = await demo.processIds();
+  const directory = directoryOf(servers[0] ?? 0);
   const [leader = '', before = ''] = await demo.until(/(\d) leader[^\n]*, ([\d,]+) acknowledged/);
   process.kill(servers[Number(leader) - 1] ?? 0, 'SIGKILL');
   const killedAt = demo.output.length;
@@ -120,9 +122,10 @@ t.test('another server leads after kill -9 of the leader, and no write is lost',
   t.ok(Number(after.replace(',', '')) > Number(before.replace(',', '')), `${before}, ${after}`);
   t.equal(await demo.end('SIGTERM'), 0, 'exit code', { output: demo.output });
   t.match(demo.output, allIsThere);
+  t.ok(await nothingRemains(servers, directory), 'nothing remains');
 });
 
-t.test('keys kill a server and start it again', async (t) => {
+t.test('keys kill a server and start it again', nightlyOnly, async (t) => {
   const demo = new Demo(t, [], true);
   await demo.until(/Server \d is the leader\. A write/);
   demo.press('k');
@@ -163,7 +166,7 @@ t.test('the load starts although an election leaves its first statement in doubt
   t.equal(server.asked.filter((sql) => sql === create).length, 3);
 });
 
-t.test('no server remains when the demo is killed', async (t) => {
+t.test('no server remains when the demo is killed', nightlyOnly, async (t) => {
   const demo = new Demo(t);
   const servers = await demo.processIds();
   const directory = directoryOf(servers[0] ?? 0);

@@ -11,10 +11,12 @@ import { makeDirectory, type Outcome, directory as where } from '../storage/dama
 import { rows } from '../storage/damage-rows.ts';
 import type { MemoryDisk } from '../storage/memory-disk.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
+import { isNightly, testSeed } from '../support/settings.ts';
 
-// Check that `doctor` predicts the outcome of a server start for each kind of damage in `rows`.
+// Check that `doctor` predicts the outcome of a server start for the kinds of damage in `rows`.
 // test/storage/recovery.test.ts uses the same table to check the actual outcome.
-for (const { damage, make, outcome } of rows) {
+const sample = rows.filter((_, at) => isNightly || at % 3 === testSeed % 3);
+for (const { damage, make, outcome } of sample) {
   t.test(`doctor predicts what a start does: ${damage}`, async (t) => {
     const disk = await makeDirectory();
     const expected = typeof outcome === 'function' ? await outcome(disk) : outcome;

@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import t from 'tap';
 import { nodePackages } from '../suites/interop/tools.ts';
-import { textSetting } from '../support/settings.ts';
+import { nightlyOnly, sampleOf, textSetting } from '../support/settings.ts';
 import { required } from './application.ts';
 import { launcherFor } from './launcher.ts';
 
@@ -35,30 +35,36 @@ for (const [name, content] of Object.entries({
   writeFileSync(join(cwd, name), content);
 }
 
-for (const [words, out] of Object.entries({
-  'run index.ts': 'setup\n42\n',
-  'index.ts': 'setup\n42\n',
+const outputs = {
   'run --silent start': 'setup\n42\n',
+  'index.ts': 'setup\n42\n',
+  'run index.ts': 'setup\n42\n',
   '--bun run --silent node': 'setup\n42\n',
   'run --config=other.toml index.ts': 'other\n42\n',
   'run --cwd=plain index.ts': '42\n',
-})) {
+};
+
+for (const [words, out] of sampleOf('BUN_COMMANDS', Object.entries(outputs), 2)) {
   t.test(`bun ${words} runs its own preloads and loads the extension`, async (t) => {
     t.has(await run([bun, ...words.split(' ')], { variables }), { code: 0, out });
   });
 }
 
-t.test('a preload that opens the database is told a remedy, which works', async (t) => {
-  const words = [bun, 'run', '--config=early.toml', 'other.ts'];
-  const child = start(words, { variables });
-  const lines = createInterface(child.stderr);
-  let remedy: string | undefined;
-  lines.on('line', (line) => {
-    remedy ??= /new Database\S+\)/.exec(line)?.[0];
-    child.stdin.end();
-  });
-  await once(child, 'close');
-  t.ok(remedy);
-  writeFileSync(join(cwd, 'early.ts'), `${remedy}; ${query}`);
-  t.has(await run(words, { variables }), { code: 0, out: '42\nother\n' });
-});
+t.test(
+  'a preload that opens the database is told a remedy, which works',
+  nightlyOnly,
+  async (t) => {
+    const words = [bun, 'run', '--config=early.toml', 'other.ts'];
+    const child = start(words, { variables });
+    const lines = createInterface(child.stderr);
+    let remedy: string | undefined;
+    lines.on('line', (line) => {
+      remedy ??= /new Database\S+\)/.exec(line)?.[0];
+      child.stdin.end();
+    });
+    await once(child, 'close');
+    t.ok(remedy);
+    writeFileSync(join(cwd, 'early.ts'), `${remedy}; ${query}`);
+    t.has(await run(words, { variables }), { code: 0, out: '42\nother\n' });
+  },
+);

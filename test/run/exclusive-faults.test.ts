@@ -18,7 +18,7 @@ import { numberSetting, testSeed } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 const seed = testSeed;
-const rounds = numberSetting('EXCLUSIVE_ROUNDS', { short: 4, full: 4, nightly: 10 });
+const rounds = numberSetting('EXCLUSIVE_ROUNDS', { short: 2, full: 2, nightly: 10 });
 const leaseMs = 3000;
 const application = join(import.meta.dirname, 'exclusive-app.py');
 
