@@ -17,6 +17,7 @@ t.setTimeout(1_200_000);
 // biome-ignore lint/style/noProcessEnv: the servers inherit the credentials for the mock
 Object.assign(process.env, mockEnvironment);
 
+const members = numberSetting('ROTATION_MEMBERS', { short: 1, full: 1, nightly: 3 });
 const rotations = numberSetting('ROTATIONS', { short: 1, full: 1, nightly: 2 });
 const stores = numberSetting('ROTATION_STORES', { short: 1, full: 1, nightly: 2 });
 const moments = numberSetting('ROTATION_MOMENTS', { short: 4, full: 4, nightly: 100 });
@@ -35,10 +36,11 @@ for (const [at, store] of ['a directory', 'a bucket'].slice(0, stores).entries()
     const keys = [keyA];
     const file = await keyFileOf(t, ...keys);
     const flags = ['--backup-to', location.to, ...endpoint, '--backup-interval', '200'];
-    const cluster = await steadyCluster(t, 3, [...flags, ...file.flags]);
+    const cluster = await steadyCluster(t, members, [...flags, ...file.flags]);
     const load = await Load.start(cluster.addresses, 8);
     t.teardown(() => load.close());
     await load.more(20);
+    await untilArchived(cluster, cluster.nodes[0], keyA, location);
     const beganMs = Date.now();
     for (const key of [keyB, keyC].slice(0, rotations)) {
       keys.unshift(key);
