@@ -7,6 +7,7 @@ import { connect } from '../../../packages/client/src/index.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort } from '../../support/ports.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
 import { cNodeMissing, startCNode } from '../interop/c-node.ts';
@@ -51,7 +52,7 @@ t.test('a large database is there after kill -9, and C dqlite can read it, too',
   t.same(await connection.query(fingerprint), expected);
   t.same(await connection.query('PRAGMA integrity_check'), [['ok']]);
 
-  await t.test('C dqlite', { skip: cNodeMissing() ?? false }, async (t) => {
+  await t.test('C dqlite', { skip: cNodeMissing() ?? nightlyOnly.skip }, async (t) => {
     connection.close();
     await server.kill();
     const conversion = await dqlited(['convert', directory, '--to', 'c']);
@@ -69,12 +70,13 @@ t.test('a large database is there after kill -9, and C dqlite can read it, too',
 
   await connection.exec('DELETE FROM t WHERE id > 10');
   await connection.exec('VACUUM');
+  const rowBytes = residentSteps * 800_000;
   await until(
     async () => {
-      // Write 8 MB per attempt until the server takes its next snapshot, which drops the
+      // Rewrite a tenth of the data until the server takes its next snapshot, which drops the
       // checkpoint. The previous snapshot covered the large database, so the next is due only once
       // the log has grown by a fraction of that size.
-      await connection.exec('INSERT OR REPLACE INTO t VALUES (11, randomblob(8000000))');
+      await connection.exec(`INSERT OR REPLACE INTO t VALUES (11, randomblob(${rowBytes}))`);
       return sizeOf('checkpoint') === 0;
     },
     () => 'the checkpoint stays',
