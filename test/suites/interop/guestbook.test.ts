@@ -7,7 +7,7 @@ import t from 'tap';
 import { outside } from '../../support/outside.ts';
 import { packedPackage } from '../../support/packed.ts';
 import { freePort, lastingPort, launchServer } from '../../support/server-process.ts';
-import { textSetting } from '../../support/settings.ts';
+import { nightlyOnly, textSetting } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '../../..');
@@ -42,7 +42,7 @@ t.test('the package leaves the process to the application', async (t) => {
   );
 });
 
-t.test('the types of the package fit together', async (t) => {
+t.test('the types of the package fit together', nightlyOnly, async (t) => {
   const program = `
     import { type Database, connect } from 'dqlited';
     import { startServer } from 'dqlited/server';
