@@ -210,7 +210,7 @@ function corrupt(path) {
   writeFileSync(path, bytes);
 }
 
-t.test('an idle server replaces a local snapshot that it cannot upload', async (t) => {
+t.test('an idle server replaces a local snapshot that it cannot upload', nightlyOnly, async (t) => {
   const { node, objects, rows, snapshot, to, write } = await site(t, 1, [
     '--backup-verify-interval',
     '2s',

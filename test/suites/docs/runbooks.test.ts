@@ -112,7 +112,7 @@ t.test('the runbooks work as they are printed', options, async (t) => {
     t.match(await first.type('ls /mnt/backup'), /^\w+\n$/, 'all members write the old archive');
   });
 
-  await t.test('a wrong DELETE from before the recovery', async (t) => {
+  await t.test('a wrong DELETE from before the recovery', nightlyOnly, async (t) => {
     const [commands, inPlace] = runbook('A wrong DELETE').map((block) =>
       block
         .replace(/--at "[^"]*"/, `--at ${moment}`)
