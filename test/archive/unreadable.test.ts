@@ -5,6 +5,7 @@ import t from 'tap';
 import { loadHashing } from '../../src/base/hashing.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
+import { nightlyOnly, sampleOf } from '../support/settings.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { MockBucket, mockEnvironment } from './mock-bucket.ts';
@@ -62,7 +63,7 @@ t.test('no unreadable object stops a verification, or costs the newest state', a
 });
 
 t.test('an archive that is cold throughout is replaced, and expires', async (t) => {
-  for (const restarts of [false, true]) {
+  for (const restarts of sampleOf('COLD_RESTARTS', [true, false], 1)) {
     const site = await filledSite();
     const cold = site.names(/log\/0|parts|snapshots|digests|timeline(-copy)?$/);
     freeze(site, site.names(allButLease));
@@ -97,7 +98,7 @@ t.test('a bucket that refuses every read is not taken for damage', async (t) => 
   t.equal(site.servers[0].writer.progress.health.damagedMs, damagedMs);
 });
 
-t.test('status and the commands accept an old snapshot in cold storage', async (t) => {
+t.test('status and the commands accept an old snapshot in cold storage', nightlyOnly, async (t) => {
   // biome-ignore lint/style/noProcessEnv: the server inherits the credentials
   Object.assign(process.env, mockEnvironment);
   const bucket = await MockBucket.start(t);
