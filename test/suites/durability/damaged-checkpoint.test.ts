@@ -55,7 +55,7 @@ async function damage(path: string): Promise<void> {
   const reading = await new NodeDisk().openForReading(path);
   const from = { path, file: reading, checksum: crc };
   const { databases } = await loadGeneration(from, new Blocks(rootBlocks));
-  const block = databases.get('large')?.tables[5]?.entries[0] ?? 0;
+  const block = databases.get('large')?.tables[2]?.entries[0] ?? 0;
   const page = Buffer.alloc(checkpointBlockBytes);
   await reading.read(page, block * checkpointBlockBytes);
   await reading.close();
