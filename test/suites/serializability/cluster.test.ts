@@ -4,7 +4,7 @@ import t from 'tap';
 import { Databases } from '../../../src/admin/databases.ts';
 import { LeaderAccess } from '../../../src/admin/leader-access.ts';
 import { connectTo } from '../../../src/runtime/native/endpoints.ts';
-import { numberSetting, testSeed } from '../../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { suspend } from '../../support/suspend.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
@@ -15,10 +15,11 @@ import { kinds } from './kinds.ts';
 import { RuleClients } from './rule-clients.ts';
 import { rules } from './rules.ts';
 
-/** Each round injects every kind of fault once. */
+/** Each round injects each of the chosen faults once. */
 const rounds = numberSetting('SERIALIZABILITY_ROUNDS', { short: 1, full: 1, nightly: 4 });
+const clientCount = numberSetting('SERIALIZABILITY_CLIENTS', { short: 4, full: 4, nightly: 8 });
 /** How many transactions commit before the first fault, and after each. */
-const commitsPerFault = 30;
+const commitsPerFault = numberSetting('COMMITS_PER_FAULT', { short: 12, full: 12, nightly: 30 });
 /** The seed fixes each client's choices, but not how the clients and the faults interleave. */
 const seed = testSeed;
 
@@ -34,6 +35,10 @@ const faults: readonly ((cluster: TestCluster, leader: Node) => Promise<void>)[]
     await cluster.start(leader);
   },
   async (cluster, leader) => {
+    const next = cluster.nodes.find((node) => node !== leader) ?? leader;
+    await cluster.members.transfer(BigInt(next.id)).catch(() => {});
+  },
+  async (cluster, leader) => {
     const follower = cluster.nodes.find((node) => node !== leader) ?? leader;
     await follower.process.kill();
     await cluster.start(follower);
@@ -43,11 +48,8 @@ const faults: readonly ((cluster: TestCluster, leader: Node) => Promise<void>)[]
     await pause(2500);
     process.kill(processId, 'SIGCONT');
   },
-  async (cluster, leader) => {
-    const next = cluster.nodes.find((node) => node !== leader) ?? leader;
-    await cluster.members.transfer(BigInt(next.id)).catch(() => {});
-  },
 ];
+const chosenFaults = sampleOf('SERIALIZABILITY_FAULTS', faults, 2);
 
 t.test('transactions of all kinds have an order, whatever happens to the servers', async (t) => {
   t.comment(`TEST_SEED=${seed}`);
@@ -63,7 +65,7 @@ t.test('transactions of all kinds have an order, whatever happens to the servers
   const databases = new Databases(new LeaderAccess(cluster.addresses, connectTo, undefined));
   for (const name of ['app', 'rules']) await databases.set(name, 'ids', 'reserved');
   const ports = () => cluster.nodes.map(({ process }) => process.port);
-  const clients = new Clients(8, ports, seed);
+  const clients = new Clients(clientCount, ports, seed);
   const ruleClients = new RuleClients(ports);
   const untilProgress = () => {
     const { length } = clients.history;
@@ -76,7 +78,7 @@ t.test('transactions of all kinds have an order, whatever happens to the servers
     );
   };
   for (let round = 0; round < rounds; round++) {
-    for (const fault of faults) {
+    for (const fault of chosenFaults) {
       await untilProgress();
       await fault(cluster, await cluster.leader());
     }

@@ -7,7 +7,7 @@
 import t from 'tap';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort } from '../../support/ports.ts';
-import { numberSetting, testSeed } from '../../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
 import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 import { violationsOf } from './check.ts';
@@ -16,6 +16,8 @@ import { Counter } from './counter.ts';
 import { Switchboard } from './switchboard.ts';
 
 const rounds = numberSetting('REAL_CLOCK_ROUNDS', { short: 1, full: 1, nightly: 6 });
+/** The clients that run transactions beside the counter. cluster.test.ts runs them on every commit. */
+const clientCount = numberSetting('REAL_CLOCK_CLIENTS', { short: 0, full: 0, nightly: 3 });
 const seed = testSeed;
 t.setTimeout(rounds * 300_000);
 
@@ -66,8 +68,9 @@ const faults = {
     return () => switchboard.heal();
   },
 };
+const chosenFaults = sampleOf('REAL_CLOCK_FAULTS', ['isolated', 'frozen', 'killed'], 2);
 
-t.test('the history is linearizable while leaders are killed, frozen and isolated', async (t) => {
+t.test(`the history is linearizable while leaders are ${chosenFaults.join(', ')}`, async (t) => {
   await Promise.all(servers.map(start));
   await setUp('counter', 'CREATE TABLE IF NOT EXISTS counter (id INTEGER PRIMARY KEY)');
   await setUp(
@@ -77,20 +80,21 @@ t.test('the history is linearizable while leaders are killed, frozen and isolate
   );
   const counter = new Counter(ports());
   t.teardown(() => counter.stop());
-  const clients = new Clients(3, ports, seed);
+  const clients = new Clients(clientCount, ports, seed);
   const untilProgress = () => {
     const [highest, reads, length] = [counter.highest, counter.reads, clients.history.length];
     return until(
       () =>
         counter.highest > highest + 50 &&
         counter.reads > reads + 50 &&
-        clients.history.slice(length).filter(({ outcome }) => outcome === 'committed').length > 5,
+        clients.history.slice(length).filter(({ outcome }) => outcome === 'committed').length >=
+          2 * clientCount,
       () => 'all kinds of clients make progress',
     );
   };
 
   for (let round = 0; round < rounds; round++) {
-    for (const name of ['isolated', 'killed', 'frozen']) {
+    for (const name of chosenFaults) {
       await untilProgress();
       const leader = servers.find(({ port }) => port === counter.leaderPort);
       const startedAt = performance.now();

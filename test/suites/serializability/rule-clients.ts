@@ -1,8 +1,12 @@
+import { setTimeout as pause } from 'node:timers/promises';
 import { seededRandom } from '../../../src/base/random.ts';
-import { testSeed } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { NoResponse, type SqlConnection, WireFailure } from '../../support/sql-connection.ts';
 import { connectToLeader } from './clients.ts';
 import { BrokenRule, rules, type Sql, tryRule } from './rules.ts';
+
+/** The clients begin their transactions on a common beat, so that these collide. 0 is full speed. */
+const beatMs = numberSetting('RULE_BEAT_MS', { short: 1000, full: 1000, nightly: 0 });
 
 /** Runs two clients for each invariant in rules.ts against real servers. */
 export class RuleClients {
@@ -36,6 +40,7 @@ export class RuleClients {
           const outcome = await tryRule(name, sqlOf(connection), random, ++this.#lastId);
           this.outcomes[outcome]++;
           if (outcome === 'committed') this.kept.add(name);
+          if (beatMs > 0) await pause(beatMs - (performance.now() % beatMs));
         }
       } catch (error) {
         if (error instanceof BrokenRule) this.broken.push(error.message);
