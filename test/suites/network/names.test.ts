@@ -24,7 +24,7 @@ t.test(
   },
 );
 
-t.test('a server waits for its own name, up to a limit', needsSite, async (t) => {
+t.test('a server waits for its own name, up to a limit', nightlySite, async (t) => {
   const site = await Site.open(t, { oneName: true });
   site.start(1);
   site.start(2);

@@ -100,33 +100,37 @@ for (const where of sampleOf('ROLLBACK_PLACES', ['its own address', 'a new addre
   });
 }
 
-t.test("an only voter that is rolled back leaves a standby's writes alone", async (t) => {
-  const [servers, shelf] = [await Listed.of(t, 2), await Listed.of(t, 1)];
-  await servers.startAll();
-  const leader = await new Cluster(servers.addresses).leader(AbortSignal.timeout(60_000));
-  const voter = servers.addresses.indexOf(leader);
-  const standby = 1 - voter;
-  const count = 'SELECT count(*) FROM orders';
-  await sql(servers.addresses[voter], 'CREATE TABLE orders (v)');
-  await snapshot(servers, voter, shelf.directory(0));
-  await writeUntilSeen(servers, voter, standby);
-  const url = `http://${servers.addresses[standby]}/app?format=csv`;
-  const rows = /\d+/.exec(await (await fetch(url, { method: 'POST', body: count })).text())[0];
-  await servers.lose(voter);
-  await copy(shelf.directory(0), servers.directory(voter));
-  await servers.start(voter);
-  const command = `run \`dqlited recover ${servers.directory(standby)}\``;
-  await untilStatusSays(servers.directory(voter), new RegExp(`has newer writes.*${command}`));
+t.test(
+  "an only voter that is rolled back leaves a standby's writes alone",
+  nightlyOnly,
+  async (t) => {
+    const [servers, shelf] = [await Listed.of(t, 2), await Listed.of(t, 1)];
+    await servers.startAll();
+    const leader = await new Cluster(servers.addresses).leader(AbortSignal.timeout(60_000));
+    const voter = servers.addresses.indexOf(leader);
+    const standby = 1 - voter;
+    const count = 'SELECT count(*) FROM orders';
+    await sql(servers.addresses[voter], 'CREATE TABLE orders (v)');
+    await snapshot(servers, voter, shelf.directory(0));
+    await writeUntilSeen(servers, voter, standby);
+    const url = `http://${servers.addresses[standby]}/app?format=csv`;
+    const rows = /\d+/.exec(await (await fetch(url, { method: 'POST', body: count })).text())[0];
+    await servers.lose(voter);
+    await copy(shelf.directory(0), servers.directory(voter));
+    await servers.start(voter);
+    const command = `run \`dqlited recover ${servers.directory(standby)}\``;
+    await untilStatusSays(servers.directory(voter), new RegExp(`has newer writes.*${command}`));
 
-  await Promise.all([servers.kill(standby), servers.kill(voter)]);
-  await servers.start(voter);
-  await untilStatusSays(servers.directory(voter), /a standby may have newer writes: start/);
-  await servers.lose(voter);
-  t.same(await asideDirectories(servers.directory(standby)), []);
-  t.equal((await dqlited(['recover', servers.directory(standby)])).code, 0);
-  await servers.startAll();
-  t.equal(await sql(servers.addresses[voter], count), rows);
-});
+    await Promise.all([servers.kill(standby), servers.kill(voter)]);
+    await servers.start(voter);
+    await untilStatusSays(servers.directory(voter), /a standby may have newer writes: start/);
+    await servers.lose(voter);
+    t.same(await asideDirectories(servers.directory(standby)), []);
+    t.equal((await dqlited(['recover', servers.directory(standby)])).code, 0);
+    await servers.startAll();
+    t.equal(await sql(servers.addresses[voter], count), rows);
+  },
+);
 
 t.test(
   'a cluster starts from snapshots of all its disks, with the newest data',
