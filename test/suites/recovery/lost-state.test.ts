@@ -13,7 +13,7 @@ import t from 'tap';
 import { inspectDataDirectory } from '../../../src/admin/offline/inspection.ts';
 import { daemonCommand, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { launchServer } from '../../support/server-process.ts';
-import { sampleOf } from '../../support/settings.ts';
+import { nightlyOnly, sampleOf } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -169,34 +169,38 @@ t.test('a cluster of three', async (t) => {
   }
 });
 
-t.test('a server that may hold the only copy exits, even if it has a checkpoint', async (t) => {
-  const directory = await temporaryDirectory(t);
-  const daemon = await startDaemon({ directory, flags: ['--memory', '2MiB'] });
-  t.teardown(() => daemon.kill());
-  await sql(daemon, 'CREATE TABLE t (v)');
-  for (let i = 0; i < 12; i++) await sql(daemon, 'INSERT INTO t VALUES (zeroblob(200000))');
-  await until(
-    async () => existsSync(join(directory, 'checkpoint')),
-    () => 'a checkpoint',
-  );
-  await daemon.stop();
-  const again = await startDaemon({ directory, port: daemon.port });
-  t.teardown(() => again.kill());
-  for (const value of ['FLIP-THIS', 'a', 'b'])
-    await sql(again, `INSERT INTO t VALUES ('${value}')`);
-  await again.kill();
-  const { path, bytes } = damageLog(directory, 'FLIP-THIS');
-  const { server, ready } = launchServer(daemonCommand({ directory, port: daemon.port }));
-  t.teardown(() => server.kill());
-  await t.rejects(ready);
-  await until(
-    async () => !server.running,
-    () => 'the process exits',
-  );
-  t.equal(await server.stop(), 1);
-  t.match(
-    server.log(),
-    /are damaged\. This directory may hold the only copy of the data, so keep it/,
-  );
-  t.ok(readFileSync(path).equals(bytes));
-});
+t.test(
+  'a server that may hold the only copy exits, even if it has a checkpoint',
+  nightlyOnly,
+  async (t) => {
+    const directory = await temporaryDirectory(t);
+    const daemon = await startDaemon({ directory, flags: ['--memory', '2MiB'] });
+    t.teardown(() => daemon.kill());
+    await sql(daemon, 'CREATE TABLE t (v)');
+    for (let i = 0; i < 12; i++) await sql(daemon, 'INSERT INTO t VALUES (zeroblob(200000))');
+    await until(
+      async () => existsSync(join(directory, 'checkpoint')),
+      () => 'a checkpoint',
+    );
+    await daemon.stop();
+    const again = await startDaemon({ directory, port: daemon.port });
+    t.teardown(() => again.kill());
+    for (const value of ['FLIP-THIS', 'a', 'b'])
+      await sql(again, `INSERT INTO t VALUES ('${value}')`);
+    await again.kill();
+    const { path, bytes } = damageLog(directory, 'FLIP-THIS');
+    const { server, ready } = launchServer(daemonCommand({ directory, port: daemon.port }));
+    t.teardown(() => server.kill());
+    await t.rejects(ready);
+    await until(
+      async () => !server.running,
+      () => 'the process exits',
+    );
+    t.equal(await server.stop(), 1);
+    t.match(
+      server.log(),
+      /are damaged\. This directory may hold the only copy of the data, so keep it/,
+    );
+    t.ok(readFileSync(path).equals(bytes));
+  },
+);
