@@ -5,17 +5,19 @@ import t from 'tap';
 import { connectCluster, signToken } from '../../packages/client/src/index.ts';
 import { daemonFor } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
+import { numberSetting } from '../support/settings.ts';
 
 t.setTimeout(300_000);
 
 const shared = await daemonFor(t, ['--busy-timeout', '200000']);
 
-t.test('1000 databases are served by 32 connections, and none sees another', async (t) => {
+t.test('many databases are served by 32 connections, and none sees another', async (t) => {
+  const count = numberSetting('SERVED_DATABASES', { short: 100, full: 100, nightly: 1000 });
   const daemon = await daemonFor(t);
   const proxy = await FaultyProxy.before(t, [daemon.address]);
   const cluster = await connectCluster(`dqlite://${proxy.addresses}?timeoutMs=200000`);
   t.teardown(() => cluster.close());
-  const names = Array.from({ length: 1000 }, (_, i) => `tenant-${i}`);
+  const names = Array.from({ length: count }, (_, i) => `tenant-${i}`);
   const found = await Promise.all(
     names.map(async (name) => {
       const database = cluster.database(name);
@@ -31,7 +33,7 @@ t.test('1000 databases are served by 32 connections, and none sees another', asy
   await cluster.create('one-more-page');
   let listed = 0;
   for await (const _database of cluster.list()) listed++;
-  t.equal(listed, 1001);
+  t.equal(listed, count + 1);
   t.ok(proxy.counts.connections <= 34, `${proxy.counts.connections} connections were ever opened`);
 });
 

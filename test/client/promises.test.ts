@@ -8,14 +8,14 @@ import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { opener, promises } from './promises.ts';
 
-const rounds = numberSetting('KILLED_LEADERS', { short: 3, full: 3, nightly: 10 });
+const rounds = numberSetting('KILLED_LEADERS', { short: 1, full: 1, nightly: 10 });
 /**
  * The number of steps that each workload must complete after one server kill and before the next,
  * to show that it still works.
  */
 const stepCount = 3;
 /** The pause between a workload's steps, so that read-only workloads do not starve the others. */
-const pauseMs = 5;
+const pauseMs = numberSetting('STEP_PAUSE_MS', { short: 50, full: 50, nightly: 5 });
 
 t.setTimeout(60_000 + rounds * 20_000);
 

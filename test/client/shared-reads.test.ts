@@ -3,6 +3,7 @@
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { daemonFor } from '../support/daemon.ts';
+import { numberSetting } from '../support/settings.ts';
 import { ScriptedServer } from './scripted-server.ts';
 
 /** Builds a query for the numbers from 1 to a limit, or for their count. */
@@ -51,11 +52,9 @@ t.test('each call gets its own response, also when one of them is large or slow'
   t.strictSame(others, wanted);
 
   await quick();
-  const [counted, beside] = await Promise.all([
-    database.query(count, [5_000_000]).value(),
-    quick(),
-  ]);
-  t.equal(counted, 5_000_000);
+  const many = numberSetting('COUNTED_ROWS', { short: 500_000, full: 500_000, nightly: 5_000_000 });
+  const [counted, beside] = await Promise.all([database.query(count, [many]).value(), quick()]);
+  t.equal(counted, many);
   t.strictSame(beside, wanted);
 
   // No machine can finish this query, so the others return only if they do not wait for it.
