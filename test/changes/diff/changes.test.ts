@@ -6,6 +6,7 @@ import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
 import { ChangeFinder } from '../../../src/changes/diff/change-finder.ts';
 import { DamagedDatabaseError } from '../../../src/changes/diff/pages.ts';
+import { numberSetting, sampleOf } from '../../support/settings.ts';
 import { changesOf } from './copy.ts';
 import { follow, newDatabase, schemaQueries } from './native.ts';
 import { asPages, readTable } from './read-at-once.ts';
@@ -283,7 +284,9 @@ t.test('rows from before ADD COLUMN have the default that SELECT gives', (t) => 
       `(-(-(${n})))`,
       ...casts.map((to) => `(CAST(${n} AS ${to}))`),
     ]);
-  const columns = ['', 'TEXT', 'INT', 'REAL', 'DATE'].flatMap((type) =>
+  // Each ALTER TABLE parses all earlier columns again.
+  const types = sampleOf('COLUMN_TYPES', ['TEXT', 'INT', 'REAL', 'DATE', ''], 2);
+  const columns = types.flatMap((type) =>
     [...defaults.split('|'), ...nested].map((value) => `${type} DEFAULT ${value.trim()}`),
   );
   const added = columns.map((column, at) => `ALTER TABLE t ADD c${at} ${column};`);
@@ -315,7 +318,8 @@ t.test('damaged pages give changes or the error for damage, and no other', async
     DELETE FROM c WHERE y > 60; UPDATE a SET x = zeroblob(9000) WHERE id < 4; VACUUM;`);
   const random = seededRandom(1);
   let refused = 0;
-  for (let round = 0; round < 1000; round++) {
+  const rounds = numberSetting('DAMAGED_PAGES', { short: 300, full: 300, nightly: 1000 });
+  for (let round = 0; round < rounds; round++) {
     const damaged = bytes.slice();
     const number = random.int(1, pages.pageCount);
     for (let i = 0; i < 4; i++) {
@@ -331,5 +335,5 @@ t.test('damaged pages give changes or the error for damage, and no other', async
       },
     );
   }
-  t.ok(refused > 100, `${refused} were refused`);
+  t.ok(refused > rounds / 10, `${refused} were refused`);
 });

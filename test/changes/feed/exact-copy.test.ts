@@ -15,7 +15,7 @@ import { switchFeed } from './subscriber.ts';
 t.setTimeout(1_800_000);
 
 const firstSeed = testSeed;
-const seeds = numberSetting('COPY_SEEDS', { short: 2, full: 2, nightly: 100 });
+const seeds = numberSetting('COPY_SEEDS', { short: 1, full: 1, nightly: 100 });
 const checkpoints = 4;
 const stepsPerCheckpoint = 12;
 

@@ -11,7 +11,7 @@ import { StoppableClock } from '../../security/stoppable-clock.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { replaceFile } from '../../support/replace-file.ts';
-import { ciOnly, numberSetting, testSeed } from '../../support/settings.ts';
+import { ciOnly, nightlyOnly, numberSetting, testSeed } from '../../support/settings.ts';
 import { metricOf, Subscriber } from '../../support/subscriber.ts';
 import { inSeconds, TokenSigner } from '../../support/tokens.ts';
 import { until } from '../../support/until.ts';
@@ -106,7 +106,8 @@ t.test('it takes values and formats as /app does, and serves EventSource', async
   t.equal((await ask(url, { headers: { origin: 'https://other.example.com' } })).status, 403);
 });
 
-t.test('a one-row write sends 100 subscribers of a 1 MB result less than 100 KB', async (t) => {
+t.test('a one-row write sends each subscriber of a 1 MB result less than 1 KB', async (t) => {
+  const subscribers = numberSetting('PATCH_SUBSCRIBERS', { short: 10, full: 10, nightly: 100 });
   await run(
     'patches',
     `CREATE TABLE t (id INTEGER PRIMARY KEY, n, pad);
@@ -115,7 +116,7 @@ t.test('a one-row write sends 100 subscribers of a 1 MB result less than 100 KB'
   const sql = 'SELECT * FROM t';
   const spellings = ['?format=patch', '?format=typed&format=patch'];
   const clients = await Promise.all(
-    Array.from({ length: 100 }, (_, i) => live(t, 'patches', sql, spellings[i % 2])),
+    Array.from({ length: subscribers }, (_, i) => live(t, 'patches', sql, spellings[i % 2])),
   );
   const whole = await live(t, 'patches', sql, '?format=typed');
   for (const client of [...clients, whole]) await client.until(/^{"columns"/);
@@ -127,7 +128,7 @@ t.test('a one-row write sends 100 subscribers of a 1 MB result less than 100 KB'
   const patch =
     '{"patch":[{"from":0,"count":41},{"rows":[[42,1,{"base64":"/w=="}]]},{"from":42,"count":9958}]}';
   for (const client of clients) await client.until(patch);
-  t.ok(received() - before < 100_000, `${received() - before} bytes`);
+  t.ok(received() - before < 1000 * subscribers, `${received() - before} bytes`);
   await whole.until(/^{"columns".*\[42,1,/);
 
   for (const { response } of clients.slice(1)) response.destroy();
@@ -304,32 +305,36 @@ t.test('after random writes, each query has the result that a read gives', async
   t.ok(clients.some(({ lines }) => lines.length > 2));
 });
 
-t.test('a client that does not read holds up nobody, and then gets the last result', async (t) => {
-  await run('slow', 'CREATE TABLE t (n); INSERT INTO t VALUES (0)');
-  const sql = 'SELECT n, hex(zeroblob(1000000)) AS pad FROM t';
-  const [slow, quick] = [await live(t, 'slow', sql), await live(t, 'slow', sql)];
-  const endless = request(`${base}/slow/live`, { method: 'POST' }).on('error', () => {});
-  endless.end(`${numbers(1e12)} SELECT count(*) FROM n`);
-  slow.response.pause();
-  for (let n = 1; n <= 20; n++) {
-    await run('slow', `UPDATE t SET n = ${n}`);
-    await quick.until(new RegExp(`^{"rows":\\[{"n":${n},`));
-  }
-  t.ok((await metricOf(server.address, 'dqlited_live_query_memory_bytes')) < 7_000_000);
-  slow.response.resume();
-  await slow.until(/^{"rows":\[{"n":20,/);
-  t.ok(slow.lines.length < 20, `${slow.lines.length} lines`);
+t.test(
+  'a client that does not read holds up nobody, and then gets the last result',
+  nightlyOnly,
+  async (t) => {
+    await run('slow', 'CREATE TABLE t (n); INSERT INTO t VALUES (0)');
+    const sql = 'SELECT n, hex(zeroblob(1000000)) AS pad FROM t';
+    const [slow, quick] = [await live(t, 'slow', sql), await live(t, 'slow', sql)];
+    const endless = request(`${base}/slow/live`, { method: 'POST' }).on('error', () => {});
+    endless.end(`${numbers(1e12)} SELECT count(*) FROM n`);
+    slow.response.pause();
+    for (let n = 1; n <= 20; n++) {
+      await run('slow', `UPDATE t SET n = ${n}`);
+      await quick.until(new RegExp(`^{"rows":\\[{"n":${n},`));
+    }
+    t.ok((await metricOf(server.address, 'dqlited_live_query_memory_bytes')) < 7_000_000);
+    slow.response.resume();
+    await slow.until(/^{"rows":\[{"n":20,/);
+    t.ok(slow.lines.length < 20, `${slow.lines.length} lines`);
 
-  endless.destroy();
-  for (const { response } of [slow, quick]) response.destroy();
-  await until(
-    async () =>
-      (await metricOf(server.address, 'dqlited_requests_running')) === 0 &&
-      (await metricOf(server.address, 'dqlited_live_query_memory_bytes')) === 0 &&
-      (await metricOf(server.address, 'dqlited_client_memory_bytes')) < 100_000,
-    () => 'the endless query has ended with its client, and the memory is free',
-  );
-});
+    endless.destroy();
+    for (const { response } of [slow, quick]) response.destroy();
+    await until(
+      async () =>
+        (await metricOf(server.address, 'dqlited_requests_running')) === 0 &&
+        (await metricOf(server.address, 'dqlited_live_query_memory_bytes')) === 0 &&
+        (await metricOf(server.address, 'dqlited_client_memory_bytes')) < 100_000,
+      () => 'the endless query has ended with its client, and the memory is free',
+    );
+  },
+);
 
 t.test('a reader that has stalled for --query-stall-timeout is dropped', ciOnly, async (t) => {
   await untilOpen(0);
