@@ -12,6 +12,7 @@ import { fallbacks } from '../../src/runtime/process/fallbacks.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { dqlited } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { sampleOf } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 const authority = await TestAuthority.create(join(await temporaryDirectory(t), 'ca'));
@@ -46,7 +47,7 @@ async function checkClients(t, address, tls) {
   t.ok((await post(address, tls, 'SELECT text FROM t'))[0].text === text, 'HTTP');
 }
 
-for (const [name, effect] of Object.entries(fallbacks)) {
+for (const [name, effect] of sampleOf('FALLBACKS', Object.entries(fallbacks), 3)) {
   t.test(`a server works, and reports the fallback, if ${name} changes`, async (t) => {
     const usesTls = /tls|ssl|handover/.test(name);
     const flags = usesTls ? server.flags : [];

@@ -3,7 +3,6 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { fewPages } from '../../src/replica/freed-pages.ts';
@@ -12,6 +11,7 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonCommand, daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort, startServer } from '../support/server-process.ts';
+import { nightlyOnly } from '../support/settings.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
 import { until } from '../support/until.ts';
 import { handshake, request, WireConnection } from '../support/wire.ts';
@@ -79,7 +79,7 @@ t.test('the log has one line for a slow statement, without its values', async (t
 
 const isNode20 = process.versions.node.startsWith('20.');
 
-t.test('a server can listen on an abstract unix socket', async (t) => {
+t.test('a server can listen on an abstract unix socket', nightlyOnly, async (t) => {
   const directory = await temporaryDirectory(t);
   const name = `@dqlited-test-${process.pid}`;
   const daemon = await startDaemon({ directory, flags: ['--address', name] });
@@ -143,15 +143,19 @@ t.test('a stopping server answers the requests under way, and closes its log', a
   t.ok(Number(row?.c) >= acknowledged, `${row?.c} rows, ${acknowledged} acknowledged`);
 });
 
-t.test('the timer that a mass deletion starts does not delay a shutdown', async (t) => {
-  const daemon = await daemonFor(t);
-  const connection = await SqlConnection.open(daemon.port, 'app');
-  await connection.exec(`CREATE TABLE t AS SELECT zeroblob(${(fewPages + 100) * 4096})`);
-  await connection.exec('DROP TABLE t');
-  connection.close();
-  await daemon.stop();
-  t.match(daemon.log(), /"msg":"stopped"}\n$/, 'no warning about open resources follows');
-});
+t.test(
+  'the timer that a mass deletion starts does not delay a shutdown',
+  nightlyOnly,
+  async (t) => {
+    const daemon = await daemonFor(t);
+    const connection = await SqlConnection.open(daemon.port, 'app');
+    await connection.exec(`CREATE TABLE t AS SELECT zeroblob(${(fewPages + 100) * 4096})`);
+    await connection.exec('DROP TABLE t');
+    connection.close();
+    await daemon.stop();
+    t.match(daemon.log(), /"msg":"stopped"}\n$/, 'no warning about open resources follows');
+  },
+);
 
 t.test('a second server in the same data directory refuses to start', async (t) => {
   const directory = await temporaryDirectory(t);
@@ -167,9 +171,8 @@ t.test('systemd is told that the server is ready, alive and stopping', async (t)
   const tools = join(directory, 'tools');
   mkdirSync(tools);
   writeFileSync(notifications, '');
-  const untilNotified = async (word: string): Promise<void> => {
-    while (!readFileSync(notifications, 'utf8').includes(word)) await setImmediate();
-  };
+  const sent = () => readFileSync(notifications, 'utf8');
+  const untilNotified = (word: string) => until(() => sent().includes(word), sent);
   writeFileSync(join(tools, 'systemd-notify'), `#!/bin/sh\necho "$@" >> ${notifications}\n`, {
     mode: 0o755,
   });
@@ -199,19 +202,18 @@ t.test('systemd is told that the server is ready, alive and stopping', async (t)
 
   t.equal(await daemon.stop(), 0);
   await untilNotified('STOPPING=1');
-  t.match(readFileSync(notifications, 'utf8'), `--ready --status=serving on ${address}\n`);
+  t.match(sent(), `--ready --status=serving on ${address}\n`);
 });
 
 t.test('after SIGHUP the server continues, and its log says what was read again', async (t) => {
   const daemon = await daemonFor(t);
   process.kill(daemon.processId, 'SIGHUP');
-  while (daemon.running && !daemon.log().includes('SIGHUP: reloading the certificates'))
-    await setImmediate();
+  await until(() => daemon.log().includes('SIGHUP: reloading the certificates'), daemon.log);
 
   t.equal(await new Cluster([daemon.address]).leader(), daemon.address);
 });
 
-t.test('a server continues when its stderr cannot be written', async (t) => {
+t.test('a server continues when its stderr cannot be written', nightlyOnly, async (t) => {
   const port = await freePort();
   const directory = await temporaryDirectory(t);
   const { command, args } = daemonCommand({ port, directory });
@@ -223,7 +225,7 @@ t.test('a server continues when its stderr cannot be written', async (t) => {
   t.equal(await daemon.stop(), 0);
 });
 
-t.test('when the port is in use, the error says what to do', async (t) => {
+t.test('when the port is in use, the error says what to do', nightlyOnly, async (t) => {
   const daemon = await daemonFor(t);
   const directory = await temporaryDirectory(t);
 

@@ -5,16 +5,18 @@ import { join } from 'node:path';
 import t from 'tap';
 import { connect, type Database } from '../../packages/client/src/index.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { nightlyOnly, numberSetting } from '../support/settings.ts';
 import { smallFileSystem } from '../support/small-file-system.ts';
 
 t.setTimeout(600_000);
 
-const rows = 6000;
+const memoryMiB = numberSetting('CACHE_MIB', { short: 4, full: 4, nightly: 16 });
 /**
- * Give the server less memory than the table needs: its 6000 page-sized rows take about 24 MiB.
+ * Give the server less memory than the table needs: its page-sized rows take half as much again.
  * With a cache this small, a transaction that changes more than 4 MiB spills to disk.
  */
-const flags = ['--memory', '16MiB'];
+const rows = 375 * memoryMiB;
+const flags = ['--memory', `${memoryMiB}MiB`];
 
 const numbers = (count: number): string =>
   `WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n WHERE i < ${count})`;
@@ -72,7 +74,7 @@ t.test('a transaction may change more than the memory takes', async (t) => {
   await database.close();
 });
 
-t.test('when the disk is full, only the large transaction fails', async (t) => {
+t.test('when the disk is full, only the large transaction fails', nightlyOnly, async (t) => {
   const place = await smallFileSystem(t, 160);
   if (place === undefined) return;
   const directory = join(place, 'data');

@@ -8,12 +8,12 @@ import { type Random, seededRandom } from '../../../src/base/random.ts';
 import { type BatchStatement, batchTables, randomStatement } from '../../support/batches.ts';
 import { daemonFor } from '../../support/daemon.ts';
 import { ask, execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
-import { numberSetting, testSeed } from '../../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
 import { sharedCluster } from '../../support/shared-servers.ts';
 import { until } from '../../support/until.ts';
 import { HranaSocket } from '../../support/web-client.ts';
 
-const rounds = numberSetting('BATCHES', { short: 2, full: 2, nightly: 200 });
+const rounds = numberSetting('BATCHES', { short: 1, full: 1, nightly: 200 });
 /** More than the 8192 steps that one request to the leader covers. */
 const manySteps = numberSetting('BATCH_STEPS', { short: 9000, full: 9000, nightly: 35_000 });
 
@@ -121,7 +121,7 @@ t.test("libSQL's batches have the results of their steps", async (t) => {
   const reference = await newDatabase();
   const subjects = [];
   for (const [name, run] of Object.entries(libsqlBatches)) {
-    for (const address of [leader, follower])
+    for (const address of sampleOf('BATCH_SERVERS', [follower, leader], 1))
       subjects.push({ name, run, place: `${address}/${await newDatabase()}` });
   }
   for (let round = 0; round < rounds; round++) {
@@ -291,7 +291,8 @@ t.test('a batch that loses its leader halfway runs again as a whole', async (t) 
   const name = await newDatabase();
   const endless = 'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)';
   const logged = Array.from({ length: 1000 }, () => bare('INSERT INTO log VALUES (1)'));
-  const slow = bare(`${endless} SELECT count(*) FROM (SELECT x FROM c LIMIT 5e6)`);
+  const rows = numberSetting('SLOW_STEP_ROWS', { short: 2e6, full: 2e6, nightly: 5e6 });
+  const slow = bare(`${endless} SELECT count(*) FROM (SELECT x FROM c LIMIT ${rows})`);
   const all = [...logged, slow, ...logged, bare('SELECT count(*) FROM log')];
   const running = atomicBatches.libSQL?.(name, all);
   await until(

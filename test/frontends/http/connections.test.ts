@@ -4,6 +4,7 @@ import t, { type Test } from 'tap';
 import { headMs } from '../../../src/frontends/http/http-server.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import {
   EchoServer,
@@ -21,11 +22,11 @@ const authority = await TestAuthority.create(await temporaryDirectory(t));
 const { texts } = await authority.issue('server', true);
 const transports: Record<string, Transport> = {
   'the HTTP port': { reader: 'node' },
-  'the HTTP port, with TLS': { reader: 'node', tls: { ...texts, version: 'TLSv1.3' } },
+  'TLS 1.3': { reader: 'addon', tls: { ...texts, version: 'TLSv1.3' } },
   'with the addon': { reader: 'addon' },
   'without the addon': { reader: 'no addon' },
   'through streams': { reader: 'stream' },
-  'TLS 1.3': { reader: 'addon', tls: { ...texts, version: 'TLSv1.3' } },
+  'the HTTP port, with TLS': { reader: 'node', tls: { ...texts, version: 'TLSv1.3' } },
   'TLS 1.2': { reader: 'addon', tls: { ...texts, version: 'TLSv1.2' } },
 };
 
@@ -47,7 +48,7 @@ async function withClock(t: Test, transport: Transport) {
   return { server, advance };
 }
 
-for (const [name, transport] of Object.entries(transports)) {
+for (const [name, transport] of sampleOf('TRANSPORTS', Object.entries(transports), 3)) {
   t.test(`${name}: idle connections and incomplete requests time out`, async (t) => {
     const { server, advance } = await withClock(t, transport);
     const open = async (...pieces: string[]): Promise<RawClient> => {
