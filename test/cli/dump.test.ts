@@ -11,6 +11,7 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { crashAfter, sqlite } from '../support/native-sqlite.ts';
+import { nightlyOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(300_000);
@@ -90,12 +91,14 @@ t.test('every name can be dumped, and one failure does not end --all', async (t)
   });
   t.equal(valuesIn(all), '0123456789');
 
-  const single = await temporaryDirectory(t);
-  const dump = (name: string) =>
-    builtDqlited(['dump', name, '-s', daemon.address], { cwd: single });
-  for (const name of ['a-wal', '..', 'x/y', `${long}1`]) t.match(await dump(name), { code: 0 });
-  t.match(await dump('a'), { code: 1, err: /a-wal is a database/ });
-  t.equal(valuesIn(single), '0236');
+  await t.test('a name alone gives the name of its file', nightlyOnly, async (t) => {
+    const single = await temporaryDirectory(t);
+    const dump = (name: string) =>
+      builtDqlited(['dump', name, '-s', daemon.address], { cwd: single });
+    for (const name of ['a-wal', '..', 'x/y', `${long}1`]) t.match(await dump(name), { code: 0 });
+    t.match(await dump('a'), { code: 1, err: /a-wal is a database/ });
+    t.equal(valuesIn(single), '0236');
+  });
 });
 
 t.test('a name that cannot work is refused at once, with the cause', async (t) => {

@@ -8,6 +8,7 @@ import { connectCluster } from '../../packages/client/src/index.ts';
 import { dqlited } from '../support/command-line.ts';
 import { program } from '../support/daemon.ts';
 import { atGate, gate } from '../support/gate.ts';
+import { nightlyOnly, sampleOf } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { frame, handshake, request, uint64, WireConnection } from '../support/wire.ts';
@@ -185,7 +186,7 @@ t.test('a rehearsal fails exactly where the real run does', async (t) => {
     ],
     ['SELECT "word"', /^3.sql, line 1: no such column/, ['double-quoted-strings', 'off']],
   ];
-  for (const [i, [sql, error, setting]] of cases.entries()) {
+  for (const [i, [sql, error, setting]] of sampleOf('FAILURES', [...cases.entries()], 3)) {
     const name = `fails-${i}`;
     const args = await prepare(name, shop, 'CREATE TABLE second (x)', sql);
     if (setting !== undefined) await command('database', 'set', name, ...setting);
@@ -222,7 +223,7 @@ t.test('others may write to a database, or drop it, in the middle of a file', as
   t.notMatch((await command('database', 'list')).out, /busy/);
 });
 
-t.test('a database may be larger than the memory', async (t) => {
+t.test('a database may be larger than the memory', nightlyOnly, async (t) => {
   const copy = `CREATE TABLE copy AS SELECT * FROM t; DROP TABLE t; ALTER TABLE copy RENAME TO t;`;
   const args = await prepare(
     'large',

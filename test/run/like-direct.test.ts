@@ -10,7 +10,7 @@ import t from 'tap';
 import { root } from '../suites/docs/page.ts';
 import { daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
-import { numberSetting, testSeed } from '../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../support/settings.ts';
 
 t.setTimeout(3600_000);
 
@@ -53,7 +53,8 @@ async function observe(...prefix: string[]) {
 const { address } = await daemonFor(t);
 const direct = await observe();
 
-for (const [name, flags] of Object.entries({ plain: [], leased: ['--exclusive', '--lease=1h'] })) {
+const kinds = { plain: [], leased: ['--exclusive', '--lease=1h'] };
+for (const [name, flags] of sampleOf('RUN_KINDS', Object.entries(kinds), 1)) {
   await t.test(`a ${name} run differs from a direct one as documented`, async (t) => {
     const run = [program, 'run', '--servers', address, `--map=app.db=${name}{}`, ...flags, '--'];
     const launched = await observe(...run);

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { contentOfFile, sqlite } from '../support/native-sqlite.ts';
+import { nightlyOnly, sampleOf } from '../support/settings.ts';
 import { siteFor } from './site.ts';
 
 t.setTimeout(600_000);
@@ -52,7 +53,11 @@ t.test('an index that equals its table is restored, by the command or its script
   ];
   const queries = [found, "SELECT count(*) FROM search('oops OR rum')"];
   for (const [kind, setup] of Object.entries(setups)) {
-    for (const [at, [mistake, since, wanted]] of mistakes.entries()) {
+    for (const [at, [mistake, since, wanted]] of sampleOf(
+      'INDEX_MISTAKES',
+      [...mistakes.entries()],
+      1,
+    )) {
       const name = `${kind}${at}`;
       const id = await mistaken(name, setup, mistake);
       await sql(name, since);
@@ -87,7 +92,7 @@ t.test('any other index is refused, and --no-strict restores the rows and names 
     [[external, triggers(add, unindex), rows], stray, 'does not equal the table posts'],
     [[ownText, triggers(add, remove), rows], stray, 'does not equal the table posts'],
   ];
-  for (const [at, [setup, later, cause]] of cases.entries()) {
+  for (const [at, [setup, later, cause]] of sampleOf('DOUBTED_INDEXES', [...cases.entries()], 2)) {
     const name = `doubted${at}`;
     const id = await mistaken(name, [posts, ...setup].join(';'), deletion);
     await sql(name, later);
@@ -112,24 +117,32 @@ t.test('any other index is refused, and --no-strict restores the rows and names 
   }
 });
 
-t.test('an index matters only if the undo changes what it or its triggers name', async (t) => {
-  const labeled = add.replace('new.body', 'new.body || (SELECT tag FROM tags)');
-  const setup = `${posts}; CREATE TABLE labels (tag); INSERT INTO labels VALUES ('!'); CREATE TABLE other (a);
+t.test(
+  'an index matters only if the undo changes what it or its triggers name',
+  nightlyOnly,
+  async (t) => {
+    const labeled = add.replace('new.body', 'new.body || (SELECT tag FROM tags)');
+    const setup = `${posts}; CREATE TABLE labels (tag); INSERT INTO labels VALUES ('!'); CREATE TABLE other (a);
     CREATE VIEW tags AS SELECT tag FROM labels; ${ownText}; ${triggers(labeled, remove)}; ${rows}`;
-  const cases = [
-    ['UPDATE posts SET views = 7', false],
-    ['INSERT INTO other VALUES (1)', false],
-    ["UPDATE labels SET tag = '?'", true],
-    ['DROP TRIGGER added', true],
-    ['DROP VIEW tags', true],
-    ['DELETE FROM search', true],
-  ];
-  for (const [at, [mistake, isRefused]] of cases.entries()) {
-    const name = `concerned${at}`;
-    const { code, err } = await undo(name, await mistaken(name, setup, mistake), '--yes');
-    t.same([code, err.includes('full-text index search')], [Number(isRefused), isRefused], mistake);
-  }
-});
+    const cases = [
+      ['UPDATE posts SET views = 7', false],
+      ['INSERT INTO other VALUES (1)', false],
+      ["UPDATE labels SET tag = '?'", true],
+      ['DROP TRIGGER added', true],
+      ['DROP VIEW tags', true],
+      ['DELETE FROM search', true],
+    ];
+    for (const [at, [mistake, isRefused]] of cases.entries()) {
+      const name = `concerned${at}`;
+      const { code, err } = await undo(name, await mistaken(name, setup, mistake), '--yes');
+      t.same(
+        [code, err.includes('full-text index search')],
+        [Number(isRefused), isRefused],
+        mistake,
+      );
+    }
+  },
+);
 
 t.test('a conflict is reported as such, and skipping it keeps the index in step', async (t) => {
   const id = await mistaken('skipped', mirrored, 'DELETE FROM posts');
@@ -139,14 +152,14 @@ t.test('a conflict is reported as such, and skipping it keeps the index in step'
   t.equal(await sql('skipped', found, "SELECT rowid FROM search('rum')"), 'found 2\n1');
 });
 
-t.test('a refusal that concerns only an index says to fill it again', async (t) => {
+t.test('a refusal that concerns only an index says to fill it again', nightlyOnly, async (t) => {
   const setup = [posts, external, rows, rebuild].join(';');
   const id = await mistaken('emptied', setup, "INSERT INTO search (search) VALUES ('delete-all')");
   const err = /There are no rows to restore, so fill it again\. Nothing was changed\. --table/;
   t.match(await undo('emptied', id, '--yes'), { code: 1, err });
 });
 
-t.test('a refusal does not suggest a --table that was given', async (t) => {
+t.test('a refusal does not suggest a --table that was given', nightlyOnly, async (t) => {
   const id = await mistaken('altered', [posts, rows].join(';'), 'ALTER TABLE posts DROP body');
   const { code, err } = await undo('altered', id, '--yes', '--table', 'posts');
   t.equal(code, 1);
@@ -177,7 +190,7 @@ const shop = `CREATE TABLE users (id INTEGER PRIMARY KEY);
   INSERT INTO users VALUES (1), (2); INSERT INTO orders VALUES (1, 1), (2, 2), (3, 1);
   DELETE FROM users WHERE id = 2`;
 
-t.test('the orphans of an imported file come back', async (t) => {
+t.test('the orphans of an imported file come back', nightlyOnly, async (t) => {
   const file = join(site.directory, 'shop.db');
   sqlite(file, shop);
   t.match(await dqlited(['import', 'imported', file, ...site.servers]), { code: 0 });

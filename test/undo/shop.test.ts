@@ -2,8 +2,8 @@
 
 /**
  * Finds and reverses a wrong DELETE in the shop database, while 16 clients write and the leader is
- * killed. It prints the time and peak memory of both commands, first for a tenth of the rows. For
- * the published figures, run this on an idle machine:
+ * killed. It prints the time and peak memory of both commands, in a large shop first for a tenth of
+ * the rows. For the published figures, run this on an idle machine:
  *
  * `UNDO_ORDERS=1000000 UNDO_DELETED=100000 node --import=tsx test/undo/shop.test.ts`
  */
@@ -27,7 +27,7 @@ import { until } from '../support/until.ts';
 const orders = numberSetting('UNDO_ORDERS', { short: 10_000, full: 10_000, nightly: 100_000 });
 const deleted = numberSetting('UNDO_DELETED', orders / 10);
 /** Each client's pause between two writes. */
-const pauseMs = numberSetting('UNDO_PAUSE_MS', isNightly ? 20 : 100);
+const pauseMs = numberSetting('UNDO_PAUSE_MS', isNightly ? 20 : 200);
 const clientCount = 16;
 
 t.setTimeout(3_600_000);
@@ -116,7 +116,7 @@ t.test('a wrong DELETE is reversed under load, although the leader is killed', a
   const clients = await startClients(cluster.addresses);
   t.teardown(clients.stop);
 
-  for (const rows of [deleted / 10, deleted]) {
+  for (const rows of orders > 10_000 ? [deleted / 10, deleted] : [deleted]) {
     await clients.untilMore();
     const since = new Date().toISOString();
     const mistake = ['shop', `DELETE FROM orders WHERE id <= ${rows}`, '--timeout', '1h'];

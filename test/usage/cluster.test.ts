@@ -15,6 +15,7 @@ import { dialWithNode } from '../../src/wire/socket.ts';
 import { auditOf } from '../support/audit.ts';
 import { dqlited } from '../support/command-line.ts';
 import { LibsqlStream, statement } from '../support/libsql.ts';
+import { nightlyOnly, sampleOf } from '../support/settings.ts';
 import { suspend } from '../support/suspend.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
@@ -37,6 +38,8 @@ for (let id = 1; id <= 3; id++) await cluster.add(id, never);
 await cluster.untilRoles({ voter: 3 });
 await cluster.untilApplied();
 const servers = cluster.addresses;
+/** The members that restart under load. Until then, they keep their counts to themselves. */
+const restarting = sampleOf('USAGE_RESTARTS', cluster.nodes, 1);
 const client = await connectCluster({ servers });
 t.teardown(() => client.close());
 
@@ -186,7 +189,9 @@ t.test('nothing is lost when all servers stop at once', async (t) => {
     executionMs: 0,
   });
   await cluster.stop();
-  await Promise.all(cluster.nodes.map((node) => cluster.start(node, never)));
+  await Promise.all(
+    cluster.nodes.map((node) => cluster.start(node, restarting.includes(node) ? never : often)),
+  );
   t.strictSame(await metered('app'), countsOf(3, 0));
 });
 
@@ -246,7 +251,7 @@ t.test('the meter equals the counts of the clients through transfers and restart
     const moved = pause(30).then(() => cluster.members.transfer(to));
     await Promise.all([load(), moved.finally(() => (isOver = true))]);
   };
-  for (const node of cluster.nodes) {
+  for (const node of restarting) {
     await transfer();
     await checkRises('a transfer');
     await node.process.stop();
@@ -311,24 +316,28 @@ t.test(
   },
 );
 
-t.test('a kill loses only the last interval of that member, and a removal nothing', async (t) => {
-  await create('kept');
-  await readEverywhere('kept');
-  await settled('kept', countsOf(3, 0));
-  const killed = await cluster.leader();
-  await readEverywhere('kept');
-  await cluster.kill([killed]);
-  const after = await settled('kept', countsOf(5, 0));
-  const possible = [countsOf(5, 0), countsOf(6, 0)];
-  t.ok(
-    possible.some((counts) => isDeepStrictEqual(counts, after)),
-    JSON.stringify(after),
-  );
+t.test(
+  'a kill loses only the last interval of that member, and a removal nothing',
+  nightlyOnly,
+  async (t) => {
+    await create('kept');
+    await readEverywhere('kept');
+    await settled('kept', countsOf(3, 0));
+    const killed = await cluster.leader();
+    await readEverywhere('kept');
+    await cluster.kill([killed]);
+    const after = await settled('kept', countsOf(5, 0));
+    const possible = [countsOf(5, 0), countsOf(6, 0)];
+    t.ok(
+      possible.some((counts) => isDeepStrictEqual(counts, after)),
+      JSON.stringify(after),
+    );
 
-  await cluster.start(killed, never);
-  await cluster.untilApplied();
-  await post(killed, 'kept', read);
-  await cluster.members.remove(BigInt(killed.id));
-  await cluster.kill([killed]);
-  t.equal((await metered('kept')).statements, after.statements + 1);
-});
+    await cluster.start(killed, never);
+    await cluster.untilApplied();
+    await post(killed, 'kept', read);
+    await cluster.members.remove(BigInt(killed.id));
+    await cluster.kill([killed]);
+    t.equal((await metered('kept')).statements, after.statements + 1);
+  },
+);

@@ -3,6 +3,7 @@
 import t from 'tap';
 import { sampleRows } from '../../../src/cli/table-import/table.ts';
 import { dqlited } from '../../support/command-line.ts';
+import { isNightly } from '../../support/settings.ts';
 import { importerFor } from './importer.ts';
 
 t.setTimeout(300_000);
@@ -435,7 +436,7 @@ t.test('one cell that cannot be a version makes a column numeric', async (t) => 
     ['-3', -3],
   ]) {
     for (const mark of ['.', ',']) {
-      for (const count of [1, beyondSample]) {
+      for (const count of isNightly || cell === '0.00' ? [1, beyondSample] : [1]) {
         const cells = ['0.3', ...Array(count).fill('10.10'), cell];
         const { rows, said } = await load(twoColumns(cells).replaceAll('.', mark));
         const values = [rows[0], rows[1], rows.at(-1)].map(([first]) => first);
@@ -464,6 +465,7 @@ t.test('a new column is TEXT if a number would change one of its values', async 
     const { said, values } = await column(cells);
     t.strictSame(values, cells);
     t.match(said, /v TEXT.*v is TEXT, because "/s);
+    if (!isNightly && cells[0] !== '3.9') continue;
     const late = [...Array(beyondSample).fill(cells[0]), ...cells];
     const { values: all } = await column(late);
     t.strictSame(all?.slice(-cells.length - 1), [cells[0], ...cells], 'also beyond the sample');
