@@ -22,7 +22,7 @@ import { numberSetting, testSeed } from '../support/settings.ts';
 import { request } from '../support/wire.ts';
 import { type Client, Harness, type HarnessOptions } from './harness.ts';
 
-const rounds = numberSetting('BATCHES', { short: 8, full: 10, nightly: 500 });
+const rounds = numberSetting('BATCHES', { short: 3, full: 3, nightly: 500 });
 
 interface Step {
   readonly sql: string;

@@ -2,6 +2,7 @@
 
 /** Work that SQLite does without calling the progress handler must not stay on the main thread. */
 import t from 'tap';
+import { nightlyOnly, sampleOf } from '../support/settings.ts';
 import { Harness } from './harness.ts';
 
 const tooDeep = /^failure 1 the statement is nested too deeply.*expand to millions of terms/;
@@ -31,7 +32,7 @@ async function open(options) {
   return { a, b, query };
 }
 
-for (const otherEngine of [false, true]) {
+for (const otherEngine of sampleOf('EXPANDING_ENGINES', [false, true], 1)) {
   t.test(
     `a statement that doubles at each level moves, or is refused: ${otherEngine}`,
     async (t) => {
@@ -61,7 +62,7 @@ t.test('a transaction survives a huge join that is compiled during a step', asyn
   }
 });
 
-t.test('without SQL threads it is refused too', async (t) => {
+t.test('without SQL threads it is refused too', nightlyOnly, async (t) => {
   const { a } = await open({ moving: 'none' });
   t.match(await a.query(doubling(40)), tooDeep);
   t.equal(await a.query(doubling(16)), '65536');
@@ -96,7 +97,7 @@ t.test('so does a change of the schema that makes SQLite expand generated column
   const { a, query } = await open({ moving: 'long' });
   const columns = (count) => levels(count, (i, below) => `g${i} AS (g${below} + g${below})`);
   t.same(await query(`CREATE TABLE small (g0, ${columns(5)})`), ['', false]);
-  for (const create of ['CREATE TABLE', 'CREATE TEMP TABLE']) {
+  for (const create of sampleOf('EXPANDING_TABLES', ['CREATE TABLE', 'CREATE TEMP TABLE'], 1)) {
     t.match(await query(`${create} large (g0, ${columns(40)})`), [tooDeep, true]);
   }
   t.equal(await a.query('SELECT name FROM sqlite_schema'), 't small');

@@ -10,9 +10,19 @@ const numbers = (count) =>
   `WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT ${count})`;
 const long = `${numbers(100_000)} SELECT count(*) FROM n`;
 
+const harnesses = new Map();
+let databases = 0;
+
+/** Opens a new database twice. Calls with equal options share a harness, which is slow to create. */
 async function open(options) {
-  const harness = new Harness({ ...options, limits: { busyTimeoutMs: 0, ...options.limits } });
-  const [a, b] = [await harness.open(), await harness.open()];
+  const key = JSON.stringify(options);
+  const limits = { busyTimeoutMs: 0, ...options.limits };
+  const harness =
+    harnesses.get(key) ??
+    new Harness({ ...options, limits, machineLimits: { maxDatabases: 1000 } });
+  harnesses.set(key, harness);
+  const name = `database-${databases++}`;
+  const [a, b] = [await harness.open(name), await harness.open(name)];
   await b.exec(`CREATE TABLE t (id INTEGER PRIMARY KEY, v); INSERT INTO t VALUES (1, 0);
     CREATE TABLE u (v); INSERT INTO u VALUES (3000000000)`);
   // Warm up the session, so that it has the schema cached.

@@ -7,6 +7,7 @@ import type { StatementReport } from '../../src/protocol/statement-statistics.ts
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { LibsqlStream, statement } from '../support/libsql.ts';
+import { numberSetting } from '../support/settings.ts';
 import { metricOf, Subscriber } from '../support/subscriber.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { TokenSigner } from '../support/tokens.ts';
@@ -35,7 +36,7 @@ t.test('statement statistics on three servers', async (t) => {
   const scan = 'SELECT id FROM orders WHERE printf(?, customer) = ?';
 
   await t.test('a client that disconnects after its last row has not failed', async (t) => {
-    const calls = 40;
+    const calls = numberSetting('BRIEF_CLIENTS', { short: 8, full: 8, nightly: 40 });
     for (let call = 0; call < calls; call++) {
       const brief = await connect({ servers: [leader.address], database: 'shop' });
       await brief.query(scan, ['%d', '7']).all();
@@ -63,7 +64,7 @@ t.test('statement statistics on three servers', async (t) => {
         (sql) => socket.value(sql),
       );
     }
-    const rounds = 3;
+    const rounds = numberSetting('STATISTICS_ROUNDS', { short: 2, full: 2, nightly: 3 });
     for (const run of frontEnds) {
       for (let i = 1; i <= rounds; i++) {
         await run(`SELECT note FROM orders WHERE id IN (${'1, '.repeat(i)}2) -- secret`);

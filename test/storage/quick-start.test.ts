@@ -104,7 +104,7 @@ async function crashAt(seed: number, operation: number): Promise<Run> {
   return { failure, crashed: disk.crashed, quickStarts, absent, left };
 }
 
-const seeds = numberSetting('QUICK_START_SEEDS', { short: 2, full: 2, nightly: 4 });
+const seeds = numberSetting('QUICK_START_SEEDS', { short: 1, full: 1, nightly: 4 });
 const step = 17;
 
 t.setTimeout(120_000);
@@ -127,9 +127,10 @@ t.test('after a crash at any operation the databases are those of the log', asyn
       if (!run.crashed) break;
     }
   }
-  t.ok(quickStarts > 100, `${quickStarts} starts from a checkpoint`);
-  t.ok(absent > 1000, `${absent} pages were not read at a start`);
-  t.ok(left > 100, `the pages of ${left} parts stayed in the log`);
+  const scale = Math.min(seeds, 2);
+  t.ok(quickStarts > 50 * scale, `${quickStarts} starts from a checkpoint`);
+  t.ok(absent > 500 * scale, `${absent} pages were not read at a start`);
+  t.ok(left > 50 * scale, `the pages of ${left} parts stayed in the log`);
 });
 t.test(
   'an old version can be read from the checkpoint while newer checkpoints are written',

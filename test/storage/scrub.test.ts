@@ -9,6 +9,7 @@ import { readWhole } from '../../src/storage/disk/disk.ts';
 import type { Damage } from '../../src/storage/scrub/damage.ts';
 import { scrubDirectory } from '../../src/storage/scrub/scrub-directory.ts';
 import { SnapshotReader } from '../../src/storage/snapshot/snapshot-reader.ts';
+import { numberSetting } from '../support/settings.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { directory, Life, Server, text } from './quick-server.ts';
 
@@ -69,11 +70,13 @@ function flip(disk: MemoryDisk, path: string, at: number, random: Random): void 
 
 /**
  * For each kind of file, the spacing of the corruptions to test: the test flips one bit in every
- * range of this many bytes.
+ * range of this many bytes, times `spacing`.
  */
 const partBytes = { checkpoint: 1024, snapshot: 40, snapshotMeta: 16, closed: 8192 };
+const spacing = numberSetting('SCRUB_SPACING', { short: 3, full: 3, nightly: 1 });
 
-for (const [kind, stepBytes] of Object.entries(partBytes)) {
+for (const [kind, bytes] of Object.entries(partBytes)) {
+  const stepBytes = bytes * spacing;
   t.test(`a wrong bit in a file of the kind "${kind}" is found and repaired`, async (t) => {
     const { content, disk } = await stopped();
     const random = seededRandom(3);

@@ -12,6 +12,7 @@ import { readSchema } from '../../../src/statistics/explain/schema.ts';
 import { dialWithLogin } from '../../../src/wire/socket.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, program, temporaryDirectory } from '../../support/daemon.ts';
+import { nightlyOnly, sampleOf } from '../../support/settings.ts';
 import { TokenSigner } from '../../support/tokens.ts';
 import { ask } from '../../support/web-client.ts';
 import { needyStatements, shopRows, shopSchema } from './shop.ts';
@@ -56,7 +57,7 @@ t.test('the built program prints the plan, and an index that removes the scan', 
   t.match((await command(['explain', 'shop', sql])).out, /No index is suggested/);
 });
 
-t.test('every text that `dqlited statements` prints can be explained', async (t) => {
+t.test('every text that `dqlited statements` prints can be explained', nightlyOnly, async (t) => {
   // A foreign key forbids the one statement that is left out.
   await api(
     '/db/shop',
@@ -103,20 +104,21 @@ t.test('the statistics and the plan reveal a scan through a weak index', async (
 t.test('nothing is executed, even for a user who may write', async (t) => {
   const lastIndex = async () => JSON.parse((await api('/api/status')).body).lastIndex;
   const before = await lastIndex();
-  for (const [sql, status, wanted] of [
+  const cases = [
     ['EXPLAIN QUERY PLAN DELETE FROM jobs WHERE queue = ?;', 200, /idx_jobs_queue/],
+    ['DROP TABLE jobs', 200, /DROP has no query plan/],
+    ['SELECT 1; DELETE FROM jobs', 400, /one statement at a time/],
     [
       'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i FROM n) SELECT max(i) FROM n',
       200,
       /RECURSIVE STEP/,
     ],
-    ['DROP TABLE jobs', 200, /DROP has no query plan/],
     ['/* */ EXPLAIN PRAGMA user_version = 7', 200, /PRAGMA has no query plan/],
-    ['SELECT 1; DELETE FROM jobs', 400, /one statement at a time/],
     ['-- nothing', 400, /there is no statement/],
     ['SELEC 1', 400, /syntax error/],
     ['SELECT * FROM missing', 400, /no such table: missing/],
-  ] as const) {
+  ] as const;
+  for (const [sql, status, wanted] of sampleOf('UNEXECUTED_STATEMENTS', cases, 3)) {
     t.match(await overHttp(sql, 'shop', owner), { status, body: wanted }, sql);
   }
   t.match(await command(['explain', 'shop', 'DELETE FROM jobs'], owner), { code: 0 });
@@ -144,7 +146,7 @@ t.test('a mistake gets an error that names it', async (t) => {
   t.match(await api('/api/explain', { database: 'shop' }), { status: 400, body: /sql must be/ });
 });
 
-t.test('a statement that is too much for the planner fails alone', async (t) => {
+t.test('a statement that is too much for the planner fails alone', nightlyOnly, async (t) => {
   const levels = Array.from(
     { length: 15 },
     (_, i) => `c${i + 1} AS NOT MATERIALIZED (SELECT * FROM c${i} UNION ALL SELECT * FROM c${i})`,

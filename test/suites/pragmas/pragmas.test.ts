@@ -1,8 +1,9 @@
 // Plan: long, downloads
 
 /*
- * Compares every pragma with native SQLite. All paths through the server must agree with each other.
- * They may differ from SQLite only where the reference says so, and it must list nothing else.
+ * Compares pragmas with native SQLite, and all of them in the nightly run. All paths through the
+ * server must agree with each other. They may differ from SQLite only where the reference says so,
+ * and it must list nothing else.
  */
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -110,11 +111,16 @@ const names = new Set([
     .map(([value]) => value.split(' ')[1]),
   ...(await (await short.open()).query('PRAGMA pragma_list')).split(' '),
 ]);
-const programs = [...names].filter((name) => selected.test(name)).flatMap(programsFor);
+/** One in this many pragmas is compared, unless PRAGMAS selects some. */
+const pragmaStride = isNightly || selected.source !== '.' ? 1 : 3;
+const chosen = [...names].filter((name, i) => selected.test(name) && i % pragmaStride === 0);
+const programs = chosen.flatMap(programsFor);
 // The heap limits last as long as the native process, so each such program gets its own.
 const isGlobal = ({ pragma }) => pragma.endsWith('heap_limit');
 const together = await natively(programs.map((one) => (isGlobal(one) ? [] : one.steps)));
-const rows = documented().filter(({ pragma }) => selected.test(pragma));
+const rows = documented().filter(
+  ({ pragma }) => chosen.includes(pragma) || (!names.has(pragma) && selected.test(pragma)),
+);
 const unused = new Set(rows);
 
 async function check(t, program, number) {
@@ -147,5 +153,5 @@ t.test('each pragma gives the results of SQLite on each path', async (t) => {
   t.setTimeout(1_800_000);
   for (const [number, program] of programs.entries()) await check(t, program, number);
   t.same([...unused], [], 'each difference in the reference exists');
-  t.comment(`${names.size} pragmas, ${programs.length} programs, ${compared} statements`);
+  t.comment(`${chosen.length} pragmas, ${programs.length} programs, ${compared} statements`);
 });

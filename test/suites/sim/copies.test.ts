@@ -4,7 +4,7 @@ import t from 'tap';
 import { isInThisPart, numberSetting, testSeed } from '../../support/settings.ts';
 import { runCopies } from './copies/run-copies.ts';
 
-const seeds = numberSetting('COPY_SEEDS', { short: 200, full: 200, nightly: 20_000 });
+const seeds = numberSetting('COPY_SEEDS', { short: 80, full: 80, nightly: 20_000 });
 
 t.setTimeout(3600 * 1000);
 
@@ -25,6 +25,6 @@ t.test(
         totals[name] = (totals[name] ?? 0) + count;
     }
     t.comment(JSON.stringify(totals));
-    if (seeds >= 200) t.notOk(Object.values(totals).includes(0), 'every kind of outcome occurred');
+    if (seeds >= 80) t.notOk(Object.values(totals).includes(0), 'every kind of outcome occurred');
   },
 );

@@ -4,9 +4,9 @@ import t from 'tap';
 import { numberSetting, testSeed } from '../../support/settings.ts';
 import { longRunMs, runSeed } from './run-seed.ts';
 
+const seeds = numberSetting('SIM_LONG_SEEDS', { short: 1, full: 1, nightly: 23 });
 /** Every tenth seed runs SQL, and only those write checkpoints, so the shortest range has one too. */
-const first = 10 * testSeed - 2;
-const seeds = numberSetting('SIM_LONG_SEEDS', { short: 3, full: 3, nightly: 23 });
+const first = 10 * testSeed - Math.min(2, seeds - 1);
 
 t.setTimeout(300_000 + seeds * 30_000);
 
