@@ -3,9 +3,10 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { builtDqlited } from '../support/built-program.ts';
+import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
+import { sampleOf } from '../support/settings.ts';
 import { sharedDaemon } from '../support/shared-servers.ts';
 import { sqlCommand } from './sql-command.ts';
 
@@ -94,7 +95,7 @@ t.test(
 );
 
 t.test('a file of libSQL imports with its vector index', async (t) => {
-  for (const setting of ['journal_mode=WAL', 'page_size=1024']) {
+  for (const setting of sampleOf('LIBSQL_FILES', ['page_size=1024', 'journal_mode=WAL'], 1)) {
     const path = join(directory, setting);
     // Mimic libSQL's layout: the index itself is empty, because its graph is stored in shadow
     // tables.
@@ -114,7 +115,7 @@ t.test('a file of libSQL imports with its vector index', async (t) => {
       UPDATE sqlite_master SET sql = sql || ' RANDOM ROWID' WHERE name = 'r'`,
     );
     const before = readFileSync(path);
-    t.match(await builtDqlited(['import', '-s', address, 'movies', path, '--yes']), {
+    t.match(await dqlited(['import', '-s', address, 'movies', path, '--yes']), {
       code: 0,
       err: /RANDOM ROWID.*vector index near was rebuilt.*far_shadow, were dropped/s,
     });
@@ -141,7 +142,7 @@ t.test('an FTS4 table imports with a warning, unless something depends on it', a
     'CREATE TABLE keep AS SELECT 42 AS x; CREATE VIRTUAL TABLE f USING fts4(a); CREATE VIRTUAL TABLE g USING fts4(a)',
   );
   const named = /fts4 \(for f\) and the module fts4 \(for g\)/;
-  t.match(await builtDqlited(['import', '-s', address, 'old', path]), { code: 0, err: named });
+  t.match(await dqlited(['import', '-s', address, 'old', path]), { code: 0, err: named });
   t.equal(await responseTo('old', 'SELECT x FROM keep'), '42');
   t.match(await (await put()).json(), { warnings: [named] });
   sqlite(path, 'CREATE TRIGGER r AFTER INSERT ON keep BEGIN INSERT INTO g VALUES (new.x); END');

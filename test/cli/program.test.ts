@@ -13,7 +13,7 @@ import { resolver } from '../../src/runtime/native/resolver.ts';
 import { failedAt } from '../../src/wire/dialing/dial-error.ts';
 import { lookupError } from '../../src/wire/dialing/system-lookup.ts';
 import { bufferedText } from '../support/buffered-text.ts';
-import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort } from '../support/server-process.ts';
 import { ciOnly, numberSetting } from '../support/settings.ts';
@@ -24,6 +24,10 @@ const [done, failed, misused] = [0, 1, 2];
 const root = join(import.meta.dirname, '../..');
 const directory = mkdtempSync(join(tmpdir(), 'dqlited-cli-'));
 t.teardown(() => rmSync(directory, { recursive: true, force: true }));
+
+const base = await temporaryDirectory(t);
+const daemon = await startDaemon({ directory: join(base, 'data') });
+t.teardown(() => daemon.kill());
 
 interface Ended {
   readonly code: number | null;
@@ -167,9 +171,6 @@ t.test('status ends with code 1 when no server runs', async (t) => {
 });
 
 t.test('commands find the server on this machine through its configuration', async (t) => {
-  const base = await temporaryDirectory(t);
-  const daemon = await startDaemon({ directory: join(base, 'data') });
-  t.teardown(() => daemon.kill());
   const config = join(base, 'dqlited.yaml');
   const environment = { DQLITED_CONFIG: config };
   writeFileSync(config, `address: ${daemon.address}\ndata-dir: ${join(base, 'data')}\n`);
@@ -199,7 +200,6 @@ t.test('commands find the server on this machine through its configuration', asy
 });
 
 t.test('with one server', async (t) => {
-  const daemon = await daemonFor(t);
   const servers = ['-s', daemon.address];
   const sql = (text: string, ...flags: string[]): Promise<Ended> =>
     dqlited(['sql', ...servers, 'app', text, ...flags]);

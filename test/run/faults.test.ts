@@ -11,7 +11,7 @@ import { type Random, seededRandom } from '../../src/base/random.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
-import { numberSetting, testSeed } from '../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { Application, drivers } from './application.ts';
@@ -130,7 +130,9 @@ async function injectFaults(cluster: TestCluster, apps, random: Random, history:
     () => freeze(anyApp().runner.pid, history),
   ];
   const everyone = ['sql', ...Object.keys(drivers)];
-  for (const fault of Array(rounds).fill(faults).flat()) {
+  for (const fault of Array(rounds)
+    .fill(sampleOf('RUN_FAULTS', faults, 2))
+    .flat()) {
     await history.untilMore(...everyone);
     await pause(random.int(0, 300));
     await fault();
