@@ -3,6 +3,7 @@ import { quotedName } from '../../base/sql-names.ts';
 import type { CoreConnection } from '../engines/core.ts';
 import { childRows, deleteActionOf, type ForeignKey, foreignKeys } from '../foreign-keys.ts';
 import { hasTriggers, runOwn } from '../own-sql.ts';
+import { checksumsOf } from './restored-rows.ts';
 import type { AffectedTable, DropEffects, PostponedActions } from './schema-log.ts';
 
 /** Lists the ordinary tables, except those in which virtual tables keep their data. */
@@ -28,6 +29,10 @@ export function reportActions(
   const before = new Map(
     [...reached].map(([child, keys]) => [child, countRows(connection, child, keys)]),
   );
+  const saved = [...reached.keys()].filter((child) => restoredBy.includes(foldCase(child)));
+  const oldRows = new Map(
+    (isConfirmed ? [] : saved).map((child) => [child, checksumsOf(connection, child)]),
+  );
   drop();
   const children = [...reached].flatMap(([child, keys]) => {
     const after = countRows(connection, child, keys);
@@ -37,20 +42,16 @@ export function reportActions(
     const changed = Math.max(deleted, ...unlinked) - deleted;
     return deleted > 0 || changed > 0 ? [{ table: child, deleted, changed }] : [];
   });
-  const affected = (isConfirmed ? [] : children).map(({ deleted, table: child }): AffectedTable => {
-    const name = foldCase(child);
-    const keys = reached.get(child) ?? [];
-    // A trigger that has deleted rows for the saved ones may have a counterpart that inserts them again.
-    const isRestoring = keys.length === 0 ? restoredBy.length > 0 : restoredBy.includes(name);
-    return {
+  const affected = (isConfirmed ? [] : children).map(
+    ({ deleted, table: child }): AffectedTable => ({
       table: child,
       parent: table,
-      names: [name],
-      keys,
-      minRows: deleted > 0 ? (before.get(child)?.[0] ?? 0) : 0,
-      mayBeRestored: deleted > 0 && isRestoring,
-    };
-  });
+      names: [foldCase(child)],
+      keys: reached.get(child) ?? [],
+      hasDeletions: deleted > 0,
+      oldRows: deleted > 0 ? oldRows.get(child) : undefined,
+    }),
+  );
   return { reports: children.length === 0 ? [] : [{ table, children }], affected };
 }
 

@@ -1,9 +1,8 @@
 import { DqliteError } from '../../base/errors.ts';
 import { isSameName, pragmaOf } from '../../base/sql-kinds.ts';
-import { quotedName } from '../../base/sql-names.ts';
 import type { CoreConnection } from '../engines/core.ts';
 import { type ForeignKey, foreignKeys } from '../foreign-keys.ts';
-import { findTable, runOwn } from '../own-sql.ts';
+import { findTable } from '../own-sql.ts';
 import type { AffectedTable } from './schema-log.ts';
 
 /*
@@ -23,7 +22,7 @@ export function confirmsDrop(connection: CoreConnection): boolean {
   return session.isDqliteDriver || (schemaLog.history.wantsKeys ?? hasTurnedKeysOn);
 }
 
-/** @throws DqliteError `dropAffectsRows` if one of the tables remains and has not been restored */
+/** @throws DqliteError `dropAffectsRows` if one of the tables has lost rows or references */
 export function refuseLostRows(
   connection: CoreConnection,
   affected: readonly AffectedTable[],
@@ -41,13 +40,10 @@ export function refuseLostRows(
 /** Removing a foreign key gives up the references that it held, but not the rows that held them. */
 function hasLostRows(
   connection: CoreConnection,
-  { keys, mayBeRestored, minRows, names }: AffectedTable,
+  { hasDeletions, keys, names }: AffectedTable,
 ): boolean {
-  if (minRows > 0 && !mayBeRestored) return true;
+  if (hasDeletions) return true;
   const tables = names.flatMap((name) => findTable(connection, name) ?? []);
-  const countOf = (table: string): number =>
-    Number(runOwn(connection, `SELECT count(*) FROM main.${quotedName(table)}`)[0]?.[0]);
-  if (mayBeRestored) return tables.some((table) => countOf(table) < minRows);
   const isOldKey = ({ child, from, parent }: ForeignKey): boolean =>
     tables.includes(child) &&
     keys.some((key) => isSameName(key.parent, parent) || isSameName(key.from.join(), from.join()));

@@ -51,10 +51,9 @@ export interface AffectedTable {
   readonly names: readonly string[];
   /** The table's foreign keys through which the drop has reached it. */
   readonly keys: readonly { readonly parent: string; readonly from: readonly string[] }[];
-  /** The number of rows before the drop, or 0 if it has deleted none. */
-  readonly minRows: number;
-  /** Whether the transaction has saved the deleted rows, and is inserting rows again. */
-  readonly mayBeRestored: boolean;
+  readonly hasDeletions: boolean;
+  /** The checksums of the rows before the deletions, if the transaction may be restoring them. */
+  readonly oldRows?: Uint32Array | undefined;
   /** Whether it has been read since, so that what it lacks may outlive it in a copy. */
   readonly wasRead?: true;
 }

@@ -11,6 +11,7 @@ import { isDeterministic, isForeignKeyError } from '../sqlite-failures.ts';
 import { applyActions, hasOrphans, orphansOf, postpone } from './drop-actions.ts';
 import { reportActions } from './drop-report.ts';
 import { confirmsDrop, refuseLostRows } from './lost-rows.ts';
+import { forgetRestored } from './restored-rows.ts';
 import type { DropEffects, PostponedActions, SchemaChange, SchemaLog } from './schema-log.ts';
 
 /*
@@ -112,6 +113,7 @@ export function runInTransaction(
   const isNew = (action === 'create' || action === 'fill') && !findTable(connection, table, schema);
   if (history.postponed.length > 0)
     settle(connection, 'all', ({ restoredBy }) => restoredBy.some((one) => filled.includes(one)));
+  if (history.affected.length > 0 && !statement.readOnly) forgetRestored(connection, filled);
   const isQuery = statement.columnCount > 0;
   const isRefill = !isQuery && history.postponed.some(({ parent }) => parent === filled[0]);
   const more = isRefill ? refill(connection, filled[0] ?? '', step) : step();
@@ -233,6 +235,7 @@ export function finishDrops(connection: CoreConnection): void {
   if (connection.violatesForeignKeys && countOrphans(connection, foreignKeys(connection)) > 0)
     throw foreignKeyError();
   try {
+    forgetRestored(connection);
     if (postponed.length > 0) applyPostponed(connection);
     refuseLostRows(connection, history.affected);
   } catch (error) {

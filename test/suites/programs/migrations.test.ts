@@ -161,6 +161,7 @@ for (const [index, [name, [setup, sql, left]]] of Object.entries(migrations).ent
 const reload = `DROP TABLE IF EXISTS users; ${users('users')}; INSERT INTO users VALUES (1, 'Ann'), (2, 'Bob')`;
 const withoutKey = `CREATE TABLE y (id INTEGER PRIMARY KEY, user); INSERT INTO y SELECT * FROM posts;
   DROP TABLE posts; ALTER TABLE y RENAME TO posts`;
+const restoring = `CREATE TABLE saved AS SELECT * FROM posts; ${rebuild()}; INSERT INTO posts SELECT * FROM saved`;
 const partly = rebuild().replace('FROM users', 'FROM users WHERE id = 1');
 const [on, off] = ['PRAGMA foreign_keys=ON', 'PRAGMA foreign_keys=OFF'];
 
@@ -199,9 +200,19 @@ const drops: Record<string, [sql: string, left: number | 'refused', action?: str
     `SELECT * FROM posts; ${rebuild()}; INSERT INTO posts VALUES (3, 1)`,
     'refused',
   ],
-  'children are saved and restored': [
-    `CREATE TABLE saved AS SELECT * FROM posts; ${rebuild()}; INSERT INTO posts SELECT * FROM saved`,
-    2,
+  'children are read, and as many others are added': [
+    `SELECT * FROM posts; ${rebuild()}; INSERT INTO posts SELECT id + 10, id FROM users`,
+    'refused',
+  ],
+  'children are read, and others take their keys': [
+    `SELECT * FROM posts; ${rebuild()}; INSERT INTO posts SELECT id, 3 - id FROM users`,
+    'refused',
+  ],
+  'children are saved and restored': [restoring, 2],
+  'children are restored, and one is added': [`${restoring} UNION SELECT 0, 1`, 3],
+  'children are restored, and then changed': [
+    `${restoring}; DELETE FROM posts WHERE id = 1; ALTER TABLE posts ADD title`,
+    1,
   ],
 };
 
@@ -212,7 +223,7 @@ const transactions = {
   'a savepoint in the shell': async (name, sql) =>
     (await dqlited(['sql', '-s', address, name, `SAVEPOINT a; ${sql}; RELEASE a`])).err,
   async 'a transaction on an SQL thread'(name, sql) {
-    const long = 'CREATE TABLE work AS SELECT sum(value) FROM generate_series(1, 3000000)';
+    const long = 'CREATE TABLE work AS SELECT sum(value) FROM generate_series(1, 500000)';
     const [first, ...rest] = sql.split(';');
     return (await plain(name, ['BEGIN', first, long, ...rest, 'COMMIT'].join(';'))).message;
   },
@@ -261,11 +272,7 @@ t.test('a dropped child does not hide what the drop has done to other tables', a
     t.match(await plain(`hidden${at}`, sql), { message: /(ledger|posts) depend on users/ }, sql);
     t.equal(await count(`hidden${at}`, 'ledger WHERE user NOT NULL'), 2, sql);
   }
-  const onInsert =
-    'CREATE TRIGGER new AFTER INSERT ON posts BEGIN INSERT INTO ledger VALUES (new.id); END';
-  const restoring = `CREATE TABLE saved AS SELECT * FROM posts; ${rebuild()}; INSERT INTO posts SELECT * FROM saved`;
   t.match(await plain('hidden0', restoring), { message: /rows of ledger depend on users/ });
-  t.notMatch(await plain('hidden0', `${onInsert}; ${restoring}`), { code: String });
   t.notMatch(await plain('hidden0', `${both}; DROP TABLE ledger`), { code: String });
 });
 

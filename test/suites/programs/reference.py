@@ -11,7 +11,7 @@ TABLES = "SELECT name, sql FROM main.sqlite_schema WHERE type = 'table'"
 KEY = re.compile(r'REFERENCES "?(\w+)"?([^,]*?)(?=,|\)$)')
 # The attributes of the model that ROLLBACK TO restores.
 HISTORY = ("created", "read", "saved", "copied", "fills", "dropped", "refusal", "owed", "violations", "losses")
-Loss = collections.namedtuple("Loss", "names count is_restored was_read")
+Loss = collections.namedtuple("Loss", "names has_deletions old_rows was_read")
 LOST_ROWS = "DROP TABLE would delete or change rows of other tables"
 
 # Older releases ignore a count of violations that has fallen below zero, unlike the server's SQLite.
@@ -131,6 +131,8 @@ class Model(Native):
         if match := re.match(r"INSERT .*?INTO (\w+)", sql):
             self.db.execute(f"EXPLAIN {sql}").close()
             self.restore(match[1])
+        if verb in ("INSERT", "UPDATE", "DELETE", "CREATE", "ALTER", "DROP"):
+            self.forget_restored(match and match[1])
         if sql.startswith("DROP TABLE"):
             rows = self.drop(words[-1], sql)
         elif match and self.owed:
@@ -168,22 +170,30 @@ class Model(Native):
 
     @contextlib.contextmanager
     def noting_losses(self, parent, is_confirmed, restorers=()):
-        """Records the other tables whose rows change meanwhile, each with its number of rows if it has lost some."""
+        """Records the other tables whose rows change meanwhile, each with its old rows if it may get them back."""
         before = self.keyed_rows()
         yield
         for name, rows in self.keyed_rows().items():
             if not is_confirmed and name != parent and rows != before[name]:
-                count = len(before[name]) if len(rows) < len(before[name]) else 0
-                is_restored = count and name in restorers and self.has("refills")
-                self.losses = [*self.losses, Loss((name,), count, is_restored, False)]
+                has_deletions = len(rows) < len(before[name])
+                is_restored = has_deletions and name in restorers and self.has("refills")
+                self.losses = [*self.losses, Loss((name,), has_deletions, before[name] if is_restored else None, False)]
+
+    def forget_restored(self, filled=None):
+        if not self.losses or any(loss.old_rows and loss.names[-1] == filled for loss in self.losses):
+            return
+        tables, remaining = self.keyed_rows(), []
+        for loss in self.losses:
+            rows = tables.get(loss.names[-1], [])
+            if not loss.old_rows or len(rows) < len(loss.old_rows):
+                remaining.append(loss)
+            elif collections.Counter(loss.old_rows) - collections.Counter(rows):
+                remaining.append(loss._replace(old_rows=None))
+        self.losses = remaining
 
     def has_lost_rows(self):
         tables = dict(self.rows(TABLES))
-
-        def remains(loss, name):
-            return len(self.rows(f"SELECT * FROM main.{name}")) < loss.count if loss.is_restored else KEY.search(tables[name])
-
-        return any((loss.count and not loss.is_restored) or any(name in tables and remains(loss, name) for name in loss.names) for loss in self.losses)
+        return any(loss.has_deletions or any(KEY.search(tables.get(name, "")) for name in loss.names) for loss in self.losses)
 
     def write(self, sql):
         if self.owed and sql.startswith("DROP TABLE"):
@@ -392,6 +402,7 @@ class Model(Native):
         failure = sqlite3.IntegrityError("FOREIGN KEY constraint failed")
         if self.violations.intersection(self.orphans()):
             raise failure
+        self.forget_restored()
         for child, parent, ids, _, is_confirmed in self.owed if self.without != "commit" else ():
             with self.noting_losses(parent, is_confirmed):
                 self.act_on_orphans(child, parent, ids)
