@@ -6,7 +6,7 @@ import { noFullEngine } from '../../support/engines.ts';
 import { condaPrograms, nodePackages } from '../interop/tools.ts';
 
 /** The system's SQLite may lack Geopoly, and not check virtual tables in `integrity_check`. */
-const recentSqlite = condaPrograms('sqlite');
+const recentSqlite = condaPrograms('sqlite=3.53.4');
 const vectors = nodePackages(join(import.meta.dirname, 'native-sqlite-vec'));
 const python = ['python3', '/usr/bin/python3'].find(
   (name) =>

@@ -126,7 +126,7 @@ function installPython(name: string): Tool {
     if (interpreter === undefined) return 'no Python 3.13 or newer (python3 --version)';
     return (
       run(interpreter, ['-m', 'venv', '--clear', environment]) ??
-      run(command, ['-m', 'pip', 'install', '--quiet', '--requirement', requirements])
+      run(command, ['-m', 'pip', 'install', '--quiet', '--no-compile', '-r', requirements])
     );
   });
   return failure === undefined ? tool : { missing: failure };

@@ -21,7 +21,7 @@ t.setTimeout(1_200_000);
 const scripts = join(import.meta.dirname, '../../../scripts/packages');
 const busybox = '/bin/busybox';
 const node = shippedNode();
-const sqlite = condaPrograms('sqlite');
+const sqlite = condaPrograms('sqlite=3.53.4');
 const skip =
   (process.getuid?.() !== 0 && 'chroot needs root') ||
   (!existsSync(busybox) && 'apt install busybox-static') ||

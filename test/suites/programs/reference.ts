@@ -30,7 +30,7 @@ export const clauses = {
 };
 
 /** The system's SQLite may be too old: see reference.py. */
-export const recentSqlite = condaPrograms('sqlite');
+export const recentSqlite = condaPrograms('sqlite=3.53.4');
 /** The reason to skip the comparisons with the reference, or false if they can run. */
 export const noReference = noNativeSqlite || (recentSqlite.missing ?? false);
 
