@@ -9,8 +9,8 @@ import { until } from '../support/until.ts';
 
 t.setTimeout(300_000);
 
-const few = 300;
-const many = numberSetting('TENANTS', { short: 1200, full: 1200, nightly: 10_000 });
+const few = numberSetting('FEW_TENANTS', { short: 100, full: 100, nightly: 300 });
+const many = numberSetting('TENANTS', { short: 700, full: 700, nightly: 10_000 });
 const measured = 40;
 /** Allows for the few lookups in a deeper tree, which matter for an operation that does little else. */
 const lookupBlocks = 500;

@@ -7,6 +7,7 @@ import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { browserProgram } from '../suites/interop/tools.ts';
 import { browserFor } from '../support/browser.ts';
+import { nightlyOnly, sampleOf } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
@@ -80,7 +81,7 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
     }
   });
 
-  await t.test("it lists the server's extensions", async (t) => {
+  await t.test("it lists the server's extensions", nightlyOnly, async (t) => {
     const page = await open(t, browser, leader.address);
     await goTo(page, 'server');
     const name = /^unicode\.mjs \w{12} lower\(\), upper\(\), COLLATE unicode, /;
@@ -89,7 +90,7 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
 
   await t.test('every page fits on a phone, in light and in dark', async (t) => {
     const phone = { viewport: { width: 360, height: 740 }, isMobile: true };
-    for (const colorScheme of ['light', 'dark'] as const) {
+    for (const colorScheme of sampleOf('COLOR_SCHEMES', ['light', 'dark'] as const, 1)) {
       const page = await open(t, browser, leader.address, { ...phone, colorScheme });
       for (const name of pages) {
         await goTo(page, name);
@@ -169,7 +170,7 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
       .waitFor();
   });
 
-  await t.test('another server becomes the leader by a click', async (t) => {
+  await t.test('another server becomes the leader by a click', nightlyOnly, async (t) => {
     const page = await open(t, browser, leader.address);
     const next = cluster.nodes.find(({ id }) => id !== leader.id);
     await goTo(page, 'members');

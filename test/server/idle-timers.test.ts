@@ -10,6 +10,7 @@ import { TestAuthority } from '../support/certificates.ts';
 import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
 import { freePort } from '../support/ports.ts';
 import { startServer } from '../support/server-process.ts';
+import { numberSetting } from '../support/settings.ts';
 
 /*
  * Counts what three idle servers do in a minute of the test clock. A new poller that runs once a
@@ -56,7 +57,8 @@ t.test('an idle cluster stays within its budget of timers', async (t) => {
       t.teardown(() => server.kill());
     }),
   );
-  for (let number = 0; number < 50; number++) {
+  const databases = numberSetting('IDLE_DATABASES', { short: 10, full: 10, nightly: 50 });
+  for (let number = 0; number < databases; number++) {
     const database = await connect({ servers, database: `d${number}`, tls: tls.texts });
     await database.exec('CREATE TABLE t (a)');
     database.close();

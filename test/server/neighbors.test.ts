@@ -5,7 +5,7 @@ import t from 'tap';
 import { connect, connectCluster } from '../../packages/client/src/index.ts';
 import { dqlited } from '../support/command-line.ts';
 import { execute, LibsqlStream } from '../support/libsql.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, sampleOf } from '../support/settings.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
@@ -14,7 +14,7 @@ import { ask, HranaSocket } from '../support/web-client.ts';
 t.setTimeout(600_000);
 
 const limit = 100;
-const rounds = numberSetting('NEIGHBOR_ROUNDS', { short: 3, full: 3, nightly: 100 });
+const rounds = numberSetting('NEIGHBOR_ROUNDS', { short: 1, full: 1, nightly: 100 });
 const servers = await TestCluster.of(t, 3, ['--max-connections', String(limit)]);
 const cluster = await connectCluster({ servers: servers.addresses });
 t.teardown(() => cluster.close());
@@ -179,7 +179,7 @@ t.test("the client's pool waits for the connections that a database allows", asy
     },
   };
   for (const [kind, open] of Object.entries(clients)) {
-    for (const max of [1, 2]) {
+    for (const max of sampleOf('POOL_LIMITS', [1, 2], 1)) {
       const name = `${kind}-${max}`;
       await createLimited(name, max);
       const database = await open(name);
@@ -220,7 +220,7 @@ t.test('beside a noisy tenant, no request of a quiet one fails', async (t) => {
   const endless =
     'WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n FROM c) SELECT count(*) FROM c';
   // Each endless query takes a CPU, so only the nightly run has more of them than there are threads.
-  const queries = numberSetting('ENDLESS_QUERIES', { short: 2, full: 2, nightly: 40 });
+  const queries = numberSetting('ENDLESS_QUERIES', { short: 1, full: 1, nightly: 40 });
   const keepRunning = async (node: { address: string }): Promise<void> => {
     while (!stop.signal.aborted) await post(node, 'noisy', endless, stop.signal).catch(() => {});
   };

@@ -13,6 +13,7 @@ import { Application } from '../../run/application.ts';
 import { program } from '../../support/daemon.ts';
 import { execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
 import { outside } from '../../support/outside.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -60,18 +61,23 @@ const bodies = {
   'v3/cursor': (baton, sql) => ({ baton, batch: { steps: [{ stmt: statement(sql) }] } }),
 };
 
-for (const [name, first, next] of [
+const places = [
   ['on the leader', leader.address, leader.address],
   ['on a follower', follower, follower],
   ['behind a load balancer', follower, third],
-]) {
+];
+
+for (const [at, [name, first, next]] of places.entries()) {
   t.test(`a libSQL client gives up over HTTP, ${name}`, async (t) => {
     const begin = async () => {
       const stream = new LibsqlStream(`http://${first}/app`);
       await stream.send(execute('BEGIN'), execute(insert));
       return stream.baton;
     };
-    for (const [route, bodyOf] of Object.entries(bodies)) {
+    // Each place begins with a different route, so that a sample of one still has them all.
+    const routes = Object.entries(bodies);
+    routes.push(...routes.splice(0, at));
+    for (const [route, bodyOf] of sampleOf('LIBSQL_ROUTES', routes, 1)) {
       const url = `http://${next}/app/${route}`;
       for (const last of [execute('ROLLBACK'), execute('COMMIT'), { type: 'close' }]) {
         const baton = await begin();

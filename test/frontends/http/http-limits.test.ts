@@ -6,7 +6,7 @@ import { seededRandom } from '../../../src/base/random.ts';
 import { daemonFor, errorLines } from '../../support/daemon.ts';
 import { ask, execute, LibsqlStream, statement } from '../../support/libsql.ts';
 import { mutated } from '../../support/mutations.ts';
-import { numberSetting, testSeed } from '../../support/settings.ts';
+import { nightlyOnly, numberSetting, testSeed } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 
 t.setTimeout(300_000);
@@ -140,7 +140,7 @@ t.test('responses count against the memory, also names of columns', async (t) =>
   await untilFreed();
 });
 
-t.test('a long script and a long batch have all their results', async (t) => {
+t.test('a long script and a long batch have all their results', nightlyOnly, async (t) => {
   const numbers = Array.from({ length: 5000 }, (_, i) => i + 1);
   const script = await ask(url, numbers.map((i) => `INSERT INTO t VALUES (${i});\n`).join(''));
   t.strictSame(
@@ -200,7 +200,7 @@ t.test('no damaged request is answered as a bug of the server', async (t) => {
   const wrong = [];
   const statuses = new Set();
   for (
-    let left = numberSetting('FUZZ_ROUNDS', { short: 300, full: 300, nightly: 6000 });
+    let left = numberSetting('FUZZ_ROUNDS', { short: 100, full: 100, nightly: 6000 });
     left > 0;
     left--
   ) {
