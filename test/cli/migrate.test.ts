@@ -30,6 +30,9 @@ const drizzle = join(import.meta.dirname, '../fixtures/drizzle-kit');
 const family = `CREATE TABLE users (id INTEGER PRIMARY KEY, name);
   CREATE TABLE posts (user REFERENCES users ON DELETE CASCADE);
   INSERT INTO users VALUES (1, 'a'), (2, 'b'); INSERT INTO posts VALUES (1), (2);`;
+const legacy = 'PRAGMA legacy_alter_table=ON;';
+const renameFirst = `ALTER TABLE main.users RENAME TO old; CREATE TABLE users (id INTEGER PRIMARY KEY, name NOT NULL);
+  INSERT INTO users SELECT * FROM old; DROP TABLE old`;
 const rebuild = `CREATE TABLE copy (id INTEGER PRIMARY KEY, name NOT NULL);
   INSERT INTO copy SELECT * FROM users; DROP TABLE users; ALTER TABLE copy RENAME TO users;`;
 
@@ -212,9 +215,7 @@ for (const setting of sampleOf('KEY_SETTINGS', ['auto', 'on', 'off'], 1)) {
       `${rebuild} INSERT INTO posts VALUES (NULL)`,
       `PRAGMA foreign_keys=ON; ${rebuild}`,
       `PRAGMA foreign_keys=off; BEGIN; ${rebuild} PRAGMA foreign_key_check; COMMIT; PRAGMA foreign_keys=on`,
-      `PRAGMA legacy_alter_table=ON; ALTER TABLE main.users RENAME TO old;
-        CREATE TABLE users (id INTEGER PRIMARY KEY, name NOT NULL);
-        INSERT INTO users SELECT * FROM old; DROP TABLE old`,
+      `PRAGMA foreign_keys=OFF; ${legacy} ${renameFirst}`,
     ];
     for (const [i, text] of variants.entries()) {
       const name = `rebuild-${setting}-${i}`;
@@ -235,6 +236,24 @@ for (const setting of sampleOf('KEY_SETTINGS', ['auto', 'on', 'off'], 1)) {
     t.strictSame(await values(split, 'SELECT * FROM posts'), [1, 2], 'no drop cascades');
   });
 }
+
+t.test('references follow a rename, and may not follow it into a drop', async (t) => {
+  const files = [
+    `${legacy} ${renameFirst}`,
+    `${legacy} ${renameFirst.replace('INSERT', 'REPLACE')}`,
+    `DELETE FROM posts; ${legacy} ${renameFirst}`,
+    renameFirst.replace('DROP', 'DELETE FROM old; DROP'),
+  ];
+  await migrate('renames', { '1.sql': `${family} CREATE TABLE junk (x)` });
+  for (const sql of files) {
+    const err = /posts refers? to the table old, which is gone\. .*To rebuild a table/;
+    t.match(await migrate('renames', { '2.sql': sql }), { code: 1, err }, sql);
+  }
+  const unrelated = `${legacy} DROP TABLE junk; ALTER TABLE users RENAME TO people`;
+  t.match(await migrate('renames', { '2.sql': unrelated }), { code: 0 });
+  const parents = `SELECT "table", (SELECT count(*) FROM posts) FROM pragma_foreign_key_list('posts')`;
+  t.strictSame(await values('renames', parents), ['people', 2]);
+});
 
 t.test('foreign keys are off for a drop alone, and follow the pragmas of the file', async (t) => {
   const schema = `${family.replace('ON DELETE CASCADE', 'ON DELETE CASCADE ON UPDATE CASCADE')}

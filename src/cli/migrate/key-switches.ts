@@ -11,19 +11,15 @@ type Keys = 'default' | 'on' | 'off';
  * Returns a file's statements as they run inside its transaction, where SQLite would ignore
  * `PRAGMA foreign_keys`. Each such pragma takes effect where it stands, and foreign keys are off for
  * each DROP TABLE, because nothing in one file shows whether a later one brings the table back.
- * @param dropsTable whether the file has a DROP TABLE. Keys are then off for its renames too, which
- * matters only under `legacy_alter_table`: a rebuild sets that to keep the references to the old name.
  */
 export async function* withKeySwitches(
   parts: AsyncIterable<readonly Statement[]> | Iterable<readonly Statement[]>,
-  dropsTable: boolean,
 ): AsyncGenerator<Statement[]> {
   let keys: Keys = 'default';
   const expand = (statement: Statement): Statement | Statement[] => {
     const { effects, line, sql } = statement;
     if (effects.changesRows) return statement;
-    const action = dropsTable ? schemaChangeOf(sql)?.action : undefined;
-    if (action === 'drop' || action === 'rename')
+    if (schemaChangeOf(sql)?.action === 'drop')
       return [switchTo('off', line), statement, switchTo(keys, line)];
     const pragma = pragmaOf(sql);
     if (pragma?.name !== 'foreign_keys' || pragma.argument === undefined) return statement;

@@ -207,6 +207,6 @@ async function parse(file: MigrationFile): Promise<Migration> {
     refuse(begunAt, 'this BEGIN has no COMMIT: is the file complete?');
   const body = (): Parts => (kept === undefined ? bodyOf(file) : [kept]);
   const switchesKeys = dropsTable || turnsKeysOn || keysOffAt !== undefined;
-  const statements = switchesKeys ? (): Parts => withKeySwitches(body(), dropsTable) : body;
+  const statements = switchesKeys ? (): Parts => withKeySwitches(body()) : body;
   return { name, hash, setup, schemaStatements, statements, keysOffAt, turnsKeysOn, checksKeys };
 }

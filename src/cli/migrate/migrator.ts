@@ -16,7 +16,13 @@ import { type Sizes, sizesOf } from './census.ts';
 import type { Migration } from './migration-files.ts';
 import type { MigrationFolder } from './migration-folder.ts';
 import { type Plan, planOf } from './migration-plan.ts';
-import { causeOfOrphans, checkOrphans, countOrphans, ignoreMismatch } from './orphans.ts';
+import {
+  causeOfOrphans,
+  checkOrphans,
+  checkRenamedParents,
+  countOrphans,
+  ignoreMismatch,
+} from './orphans.ts';
 import { schemaEditsOf } from './schema-edits.ts';
 import {
   listObjects,
@@ -247,8 +253,10 @@ export class Migrator {
       ...(file.checksKeys ? ['remove PRAGMA foreign_key_check'] : []),
     ];
     const wayOut = `${remedies.join(' and ')} to allow this`;
-    if (before === undefined) return undefined;
-    return async () => checkOrphans(before, await this.#query(countOrphans), cause, wayOut);
+    return async () => {
+      if (before) checkOrphans(before, await this.#query(countOrphans), cause, wayOut);
+      await checkRenamedParents(file, (sql) => this.#query(sql));
+    };
   }
 
   async #apply(file: Migration, check: OrphanCheck | undefined): Promise<void> {

@@ -70,6 +70,24 @@ export function checkOrphans(
   throw new Failure(sentences.filter(Boolean).join('. '));
 }
 
+const listMissingParents = `SELECT child.name, fk."table" FROM main.sqlite_master child,
+  pragma_foreign_key_list(child.name, 'main') fk WHERE child.type = 'table'
+  AND fk."table" COLLATE NOCASE NOT IN (SELECT name FROM main.sqlite_master)`;
+
+/** @throws Failure if a foreign key, even that of an empty table, has followed a rename into a drop */
+export async function checkRenamedParents(
+  file: Migration,
+  query: (sql: string) => Promise<string[][]>,
+): Promise<void> {
+  if (file.keysOffAt !== undefined) return;
+  const names = schemaEditsOf(file).flatMap(({ rename }) => (rename?.column ? [] : rename?.to));
+  for (const [child, parent = ''] of await query(listMissingParents)) {
+    if (!names.includes(foldedName(parent))) continue;
+    const problem = `afterwards, ${child} refers to the table ${parent}, which is gone`;
+    throw new Failure(`FOREIGN KEY constraint failed: ${problem}. ${goneTableAdvice}`);
+  }
+}
+
 /** Swallows the error for a foreign key that SQLite cannot check. */
 export function ignoreMismatch(error: unknown): undefined {
   if (!(error instanceof SqlError && error.message.includes('foreign key mismatch'))) throw error;
