@@ -7,6 +7,7 @@ import { promisify } from 'node:util';
 import t from 'tap';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { nodePackages } from './tools.ts';
 
 t.setTimeout(600_000);
@@ -34,7 +35,8 @@ t.test('the client needs only permission for its name', { skip: packages.missing
   );
   const environment = ['DENO_NO_UPDATE_CHECK=1', 'NO_COLOR=1', `DENO_DIR=${directory}`];
   const deno = [join(packages.command, 'node_modules/.bin/deno'), 'run', '--no-prompt'];
-  for (const net of ['--allow-net', '--allow-net=localhost', `--allow-net=${address}`]) {
+  const permissions = [`--allow-net=${address}`, '--allow-net=localhost', '--allow-net'];
+  for (const net of sampleOf('DENO_NET_PERMISSIONS', permissions, 1)) {
     const line = [...environment, ...deno, '--allow-read', '--allow-env', net, script];
     t.has(await promisify(execFile)(...outside('env', line)), { stdout: '42\n43\n' }, net);
   }

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 
 const root = join(import.meta.dirname, '../../..');
 
@@ -24,16 +25,18 @@ t.test(
     const file = join(directory, 'examples.mts');
     writeFileSync(file, `${program}\ndatabase.close();\n`);
 
-    const compiler = join(root, 'node_modules/typescript/bin/tsc');
-    const options = ['--noEmit', '--strict', '--target', 'es2023', '--module', 'nodenext'];
-    const types = ['--allowImportingTsExtensions', '--skipLibCheck', '--types', 'node'];
-    const places = ['--typeRoots', join(root, 'node_modules/@types')];
-    const checked = spawnSync(
-      ...outside(process.execPath, [compiler, ...options, ...types, ...places, file]),
-      // Run outside the checkout, whose tsconfig.json lists other files.
-      { cwd: directory },
-    );
-    t.equal(checked.status, 0, String(checked.stdout));
+    await t.test('the types are correct', nightlyOnly, async (t) => {
+      const compiler = join(root, 'node_modules/typescript/bin/tsc');
+      const options = ['--noEmit', '--strict', '--target', 'es2023', '--module', 'nodenext'];
+      const types = ['--allowImportingTsExtensions', '--skipLibCheck', '--types', 'node'];
+      const places = ['--typeRoots', join(root, 'node_modules/@types')];
+      const checked = spawnSync(
+        ...outside(process.execPath, [compiler, ...options, ...types, ...places, file]),
+        // Run outside the checkout, whose tsconfig.json lists other files.
+        { cwd: directory },
+      );
+      t.equal(checked.status, 0, String(checked.stdout));
+    });
 
     const loader = join(root, 'scripts/runner/typescript.mjs');
     const run = spawnSync(...outside(process.execPath, ['--import', loader, file]));

@@ -3,6 +3,7 @@
 import t from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { dqlited } from '../../support/command-line.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { MixedCluster } from './mixed-cluster.ts';
@@ -50,7 +51,7 @@ t.test(
 
 t.test(
   'a C server cannot be added while a limit is in use',
-  { skip: cNodeMissing() ?? false, timeout: 180_000 },
+  { skip: cNodeMissing() ?? nightlyOnly.skip, timeout: 180_000 },
   async (t) => {
     const cluster = await MixedCluster.create(t, { firstPort: 22780 });
     const { address } = await cluster.add('dqlited');
