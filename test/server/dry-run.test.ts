@@ -8,6 +8,7 @@ import t, { type Test } from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { program, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';
+import { nightlyOnly, sampleOf } from '../support/settings.ts';
 
 const base = await temporaryDirectory(t);
 const [port, otherPort] = [await lastingPort(), await lastingPort()];
@@ -67,7 +68,7 @@ t.test('a busy HTTP port is blamed on --http', async (t) => {
   t.match(err, /another process is listening there.* another --http\n/);
 });
 
-t.test('a dry run does not redeem a join token', async (t) => {
+t.test('a dry run does not redeem a join token', nightlyOnly, async (t) => {
   const certificates = join(base, 'certificates');
   await dqlited(['cert', 'init', '--dir', certificates, '127.0.0.1']);
   const tlsDir = ['--tls-dir', join(certificates, '127.0.0.1')];
@@ -92,7 +93,7 @@ const unusable: Record<string, [flags: string[], reason: RegExp]> = {
   'a taken --http port': [['--http', address], /another process is listening/],
   'a witness without a cluster': [['--witness'], /cannot form a cluster/],
 };
-for (const [name, [flags, reason]] of Object.entries(unusable)) {
+for (const [name, [flags, reason]] of sampleOf('DRY_RUN_REFUSALS', Object.entries(unusable), 2)) {
   refuses(t, name, join(base, name), ['--address', other, ...flags], reason);
 }
 

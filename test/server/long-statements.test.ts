@@ -7,6 +7,7 @@ import { connect, type Database } from '../../packages/client/src/index.ts';
 import { askControl } from '../../src/observe/control.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import type { ServerProcess } from '../support/server-process.ts';
+import { nightlyOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { handshake, request, WireConnection } from '../support/wire.ts';
 
@@ -16,11 +17,16 @@ import { handshake, request, WireConnection } from '../support/wire.ts';
  */
 const endless = 'WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n)';
 
-/** Opens a connection to the database `one`, which has a table `t`. */
-async function opened(t: Test, daemon: ServerProcess): Promise<WireConnection> {
+// Each test that uses this server has databases of its own.
+const sharedData = await temporaryDirectory(t);
+const shared = await startDaemon({ directory: sharedData });
+t.teardown(() => shared.kill());
+
+/** Opens a connection to a database that has a table `t`. */
+async function opened(t: Test, daemon: ServerProcess, name = 'one'): Promise<WireConnection> {
   const client = await WireConnection.connect(daemon.port);
   t.teardown(() => client.destroy());
-  client.send(Buffer.concat([handshake, request.open('one')]));
+  client.send(Buffer.concat([handshake, request.open(name)]));
   await client.receive();
   client.send(request.execSql('CREATE TABLE IF NOT EXISTS t(a)'));
   await client.receive();
@@ -39,17 +45,14 @@ async function interrupted(client: WireConnection): Promise<void> {
 }
 
 t.test('reads and writes are answered while a query runs on an SQL thread', async (t) => {
-  const directory = await temporaryDirectory(t);
-  const daemon = await startDaemon({ directory });
-  t.teardown(() => daemon.kill());
-  const client = await opened(t, daemon);
-  const same = await database(t, daemon, 'one');
+  const client = await opened(t, shared);
+  const same = await database(t, shared, 'one');
   client.send(request.querySql(`${endless} SELECT count(*) FROM n`));
   for (let i = 1; i <= 3; i++) {
     await same.exec('INSERT INTO t VALUES (?)', [i]);
     t.match(await same.query('SELECT count(*) AS n FROM t').all(), [{ n: i }]);
   }
-  const { statements } = await askControl(directory, 'status', 5000);
+  const { statements } = await askControl(sharedData, 'status', 5000);
   const sql = `${endless} SELECT count(*) FROM n`;
   t.match(statements, [{ database: 'one', request: 'querySql', waitsFor: 'an SQL thread', sql }]);
   await interrupted(client);
@@ -78,7 +81,7 @@ t.test('no thread has a priority at which it would starve beside other programs'
   await interrupted(client);
 });
 
-t.test('long statements run where the system forbids changes of priorities', async (t) => {
+t.test('long statements run where changes of priorities are forbidden', nightlyOnly, async (t) => {
   const directory = await temporaryDirectory(t);
   const preload = join(import.meta.dirname, 'no-priorities.mjs');
   const daemon = await startDaemon({ directory, preload });
@@ -89,10 +92,9 @@ t.test('long statements run where the system forbids changes of priorities', asy
 });
 
 t.test('a write that runs on an SQL thread holds up only writes to its own database', async (t) => {
-  const daemon = await daemonFor(t);
-  const client = await opened(t, daemon);
-  const same = await database(t, daemon, 'one');
-  const other = await database(t, daemon, 'two');
+  const client = await opened(t, shared, 'held');
+  const same = await database(t, shared, 'held');
+  const other = await database(t, shared, 'free');
   client.send(request.execSql(`${endless} INSERT INTO t SELECT count(*) FROM n`));
   await other.exec('CREATE TABLE t(a)');
   await other.exec('INSERT INTO t VALUES (1)');
@@ -103,8 +105,7 @@ t.test('a write that runs on an SQL thread holds up only writes to its own datab
 });
 
 t.test('a transaction that has moved to an SQL thread commits what it wrote before', async (t) => {
-  const daemon = await daemonFor(t);
-  const one = await database(t, daemon, 'one');
+  const one = await database(t, shared, 'moved');
   await one.exec('CREATE TABLE t(a)');
   const rows = await one.transaction(async (transaction) => {
     await transaction.exec("INSERT INTO t VALUES ('before')");

@@ -11,6 +11,7 @@ import { temporaryDirectory } from '../support/daemon.ts';
 import { namespacesMissing } from '../support/namespaces.ts';
 import { outside } from '../support/outside.ts';
 import { freePort } from '../support/ports.ts';
+import { sampleOf } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(240_000);
@@ -94,7 +95,7 @@ const outputs: Record<string, (t: Test) => Promise<number>> = {
   'a full disk': async () => openSync('/dev/full', 'w'),
 };
 
-for (const [name, open] of Object.entries(outputs)) {
+for (const [name, open] of sampleOf('BROKEN_OUTPUTS', Object.entries(outputs), 1)) {
   t.test(
     `a server runs, stops and fails normally with its output on ${name}`,
     onLinux,

@@ -3,7 +3,7 @@ import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { Harness } from '../gateway/harness.ts';
 import { sqlite } from '../support/native-sqlite.ts';
-import { testSeed } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 
 const skip = spawnSync('sqlite3', ['-version']).status === 0 ? false : 'needs sqlite3';
 
@@ -55,7 +55,8 @@ t.test('a bounded series has the rows that SQLite filters from the whole one', a
       `(value, 1) < (${value()}, 2)`,
     ]);
   const differing = [];
-  for (let i = 0; i < 400; i++) {
+  const count = numberSetting('BOUNDED_SERIES', { short: 150, full: 150, nightly: 400 });
+  for (let i = 0; i < count; i++) {
     const series = `generate_series(${pick(['-9, 9', '-8, 9, 3', '9, -9, -1', '8, -9, -4'])})`;
     const where = `${condition()} ${pick(['AND', 'OR'])} ${condition()}`;
     const rows = (source) =>

@@ -8,6 +8,7 @@ import { openFlag } from '../../src/protocol/open-flags.ts';
 import { Harness } from '../gateway/harness.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
+import { sampleOf } from '../support/settings.ts';
 import { request } from '../support/wire.ts';
 
 const skip = spawnSync('sqlite3', ['-version']).status === 0 ? false : 'needs sqlite3';
@@ -138,7 +139,7 @@ const ways = [
   { moving: 'some', before: 'BEGIN CONCURRENT', after: 'COMMIT' },
 ];
 
-for (const { before, after, ...options } of ways) {
+for (const { before, after, ...options } of sampleOf('ALTER_COLUMN_WAYS', ways, 2)) {
   t.test(`native SQLite agrees: ${JSON.stringify(options)} ${before}`, { skip }, async (t) => {
     const harness = new Harness(options);
     const directory = await temporaryDirectory(t);

@@ -22,7 +22,7 @@ import { numberSetting, testSeed } from '../support/settings.ts';
 /** The number of statements or transactions for each module. */
 const units = numberSetting('STOP_UNITS', { short: 1, full: 6, nightly: 60 });
 /** The most points that are tried for each of them, and each kind of stop. 0 tries all. */
-const maxPoints = numberSetting('STOP_POINTS', { short: 5, full: 12, nightly: 0 });
+const maxPoints = numberSetting('STOP_POINTS', { short: 5, full: 5, nightly: 0 });
 const timeout = 7_200_000;
 t.setTimeout(timeout);
 
@@ -195,6 +195,7 @@ function inject(
   name: 'sqlite-wasm' | 'sqlite-full',
   workload: (typeof workloads)['FTS5'],
   count = units,
+  pointLimit = maxPoints,
 ) {
   const random = seededRandom(testSeed);
   const usual = loadEngine(name, { stepsPerCheck: 1 })();
@@ -215,7 +216,7 @@ function inject(
       const expected = attempt(engine, image, unit, kind, 0);
       if (expected.error !== undefined) throw new Error(`${unit}: ${expected.error.message}`);
       const last = kind === 'length limit' ? lengthLimit.points : expected.points;
-      const stride = maxPoints === 0 ? 1 : Math.ceil(last / maxPoints);
+      const stride = pointLimit === 0 ? 1 : Math.ceil(last / pointLimit);
       for (let point = random.int(1, Math.max(stride, 1)); point <= last; point += stride) {
         const got = attempt(engine, image, unit, kind, point);
         const isSame = !got.error && got.rows === expected.rows && got.pages.equals(expected.pages);
@@ -247,6 +248,8 @@ t.test(
       'sqlite-full',
       { ...fullText('fts4', [], []), statements: () => [optimize] },
       1,
+      // Too few points could miss the harmful ones.
+      maxPoints === 0 ? 0 : Math.max(maxPoints, 12),
     );
     t.match(harm, /other rows or pages/);
     t.comment(`told: ${harm}`);

@@ -10,9 +10,12 @@ import type { Snapshot, SnapshotData } from '../../src/raft/types.ts';
 import { checkpointBlockBytes } from '../../src/storage/checkpoint/format.ts';
 import { readWhole } from '../../src/storage/disk/disk.ts';
 import { type Disturbance, exchange } from '../cluster/catch-up/snapshot-exchange.ts';
+import { numberSetting } from '../support/settings.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { checkpoint, directory, Life, Server } from './quick-server.ts';
 import { metaAt } from './store-support.ts';
+
+const absences = numberSetting('ARRIVING_ABSENCES', { short: 6, full: 6, nightly: 25 });
 
 /**
  * A leader, and a server (`away`) that missed the leader's latest log entries and needs a snapshot.
@@ -85,7 +88,7 @@ for (const [what, fromBytes] of [
 ] as const) {
   t.test(`a server gets exactly the pages that its ${what} does not have`, async (t) => {
     let total = 0;
-    for (let seed = 1; seed <= 25; seed++) {
+    for (let seed = 1; seed <= absences; seed++) {
       const found = await absence(seed, fromBytes);
       t.equal(await arrive(t, found, found.away), found.lackedBytes, `seed ${seed}`);
       total += found.content.length;

@@ -3,7 +3,7 @@
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { StateSnapshot } from '../../src/vfs/checkpoint/checkpoint-port.ts';
-import { testSeed } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { streamOf } from './checkpoint-support.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { append, collect, entry, metaAt, storeOn, vote } from './store-support.ts';
@@ -12,6 +12,8 @@ const secret = Buffer.from('Qx7ZpL2mVt9KdW4r');
 const deletedAt = 6;
 const everything = Number.MAX_SAFE_INTEGER;
 const kinds = { snapshots: {}, 'a checkpoint': { checkpointFromBytes: 0 } };
+/** How many of the states that each power cut could leave are tried. */
+const outcomes = numberSetting('COMPACTION_CUT_OUTCOMES', { short: 2, full: 2, nightly: 5 });
 
 /** The database has the secret, and more pages, until entry `deletedAt`. */
 function stateAt(index: number): StateSnapshot {
@@ -130,7 +132,7 @@ for (const [kind, options] of Object.entries(kinds)) {
         if (!disk.crashed) throw error;
       });
       hasCrashed = disk.crashed;
-      for (let seed = testSeed; seed < testSeed + 5; seed++) {
+      for (let seed = testSeed; seed < testSeed + outcomes; seed++) {
         const last = await recover(disk.remains(seededRandom(seed + 5 * operation)), options);
         if (last < life.acknowledged) failures.push({ operation, seed, last });
       }

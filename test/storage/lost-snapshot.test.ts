@@ -6,6 +6,7 @@ import { parseFileName } from '../../src/storage/directory/file-names.ts';
 import { DiskFullError } from '../../src/storage/errors.ts';
 import { inspectDirectory } from '../../src/storage/recovery/inspect.ts';
 import { scrubDirectory } from '../../src/storage/scrub/scrub-directory.ts';
+import { sampleOf } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { MemoryDisk } from './memory-disk.ts';
 import { checkpoint, directory, Life, Server, text } from './quick-server.ts';
@@ -49,10 +50,10 @@ function flip(disk: MemoryDisk, path: string, at: number): void {
 }
 
 const damages: Record<string, (disk: MemoryDisk, snapshot: string) => unknown> = {
+  'the data missing': (disk, snapshot) => disk.remove(snapshot),
   'a wrong bit in the header': (disk, snapshot) => flip(disk, snapshot, 8),
   'a wrong bit in the description': (disk, snapshot) => flip(disk, `${snapshot}.meta`, 20),
   'the data empty': (disk, snapshot) => disk.damage(snapshot, () => Buffer.alloc(0)),
-  'the data missing': (disk, snapshot) => disk.remove(snapshot),
   'the description missing': (disk, snapshot) => disk.remove(`${snapshot}.meta`),
 };
 
@@ -64,7 +65,7 @@ t.test('beside a checkpoint, one snapshot and its log suffice to replace it', as
   t.equal(await contentAfterStart(disk), content);
 });
 
-for (const [name, damage] of Object.entries(damages)) {
+for (const [name, damage] of sampleOf('LOST_SNAPSHOT_DAMAGES', Object.entries(damages), 2)) {
   t.test(`the checkpoint replaces the only snapshot: ${name}`, async (t) => {
     const { content, disk, snapshot } = await stopped();
     await damage(disk, snapshot);

@@ -12,6 +12,7 @@ import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { scanSegment } from '../../src/storage/log/segment-reader.ts';
 import { inspectDirectory } from '../../src/storage/recovery/inspect.ts';
 import { realDirectory } from '../suites/conformance/disk.ts';
+import { nightlyOnly } from '../support/settings.ts';
 import { append, collect, entry, storeOn, vote } from './store-support.ts';
 
 const disk = new NodeDisk();
@@ -110,7 +111,9 @@ for (const archive of readdirSync(fixtures)
     for (const directory of await unpack(t, name)) {
       const node = directory.slice(-(name.length + 1 + (directory.split('/').at(-1) ?? '').length));
       tested.push(node);
-      t.test(`${node} can be inspected, loaded and written to`, (t) =>
+      // The members of these clusters ran the same release, and end with the same entry.
+      const options = /^(head|v111)_\w+\/n[23]$/.test(node) ? nightlyOnly : {};
+      t.test(`${node} can be inspected, loaded and written to`, options, (t) =>
         useDirectory(t, node, directory),
       );
     }
@@ -168,7 +171,7 @@ async function useDirectory(t: Test, node: string, directory: string): Promise<v
   t.same(changed, [], 'the entries are unchanged');
 }
 
-t.test('every sample directory was tested', async (t) => {
+t.test('every sample directory has a test', async (t) => {
   t.same(tested.toSorted(), Object.keys(expected).toSorted());
   t.same(
     [...decoded.keys()].filter((node) => !tested.includes(node)),

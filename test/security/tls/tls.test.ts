@@ -11,6 +11,7 @@ import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { replaceFile } from '../../support/replace-file.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 
 t.setTimeout(300_000);
@@ -22,6 +23,10 @@ const server = await authority.issue('server', true);
 const client = await authority.issue('shop', false);
 
 const expired = await authority.issue('old', false, [authority], 0);
+
+const sharedData = await temporaryDirectory(t);
+const shared = await startDaemon({ directory: sharedData, flags: server.flags });
+t.teardown(() => shared.kill());
 
 /** Runs one query as a client with these certificates. */
 async function ask({ address }: ServerProcess, tls?: TestCertificate['texts']): Promise<unknown> {
@@ -49,7 +54,7 @@ async function refused(
 }
 
 t.test('clients with a certificate of the CA are served, others are told why not', async (t) => {
-  const daemon = await daemonFor(t, server.flags);
+  const daemon = shared;
   t.strictSame(await ask(daemon, client.texts), [{ x: 42 }]);
   const { ca } = client.texts;
 
@@ -79,7 +84,7 @@ t.test('clients with a certificate of the CA are served, others are told why not
   t.strictSame(await ask(daemon, client.texts), [{ x: 42 }]);
 });
 
-t.test('a server without a certificate tells clients with TLS', async (t) => {
+t.test('a server without a certificate tells clients with TLS', nightlyOnly, async (t) => {
   const daemon = await daemonFor(t);
   await refused(t, daemon, client.texts, /the server does not speak TLS/, /has no certificate/);
 });
@@ -103,13 +108,10 @@ t.test('files that do not fit are refused when the server starts', async (t) => 
 });
 
 t.test('commands use the certificates of the server on this machine', async (t) => {
-  const directory = await temporaryDirectory(t);
-  const daemon = await startDaemon({ directory, flags: server.flags });
-  t.teardown(() => daemon.kill());
-  const environment = { DQLITED_DATA_DIR: directory };
+  const environment = { DQLITED_DATA_DIR: sharedData };
   const { out, err } = await dqlited(['sql', 'app', 'SELECT 40 + 2'], environment);
   t.match(out, /42/, err);
-  const status = await dqlited(['status', '--data-dir', directory]);
+  const status = await dqlited(['status', '--data-dir', sharedData]);
   t.match(status.out, /port +TLS; certificate "server", valid until 20/);
 });
 
@@ -143,7 +145,7 @@ t.test('new certificates that cannot be used are reported, and the old ones stay
   t.strictSame(await ask(daemon, client.texts), [{ x: 42 }]);
 });
 
-t.test('a certificate that soon expires is reported', async (t) => {
+t.test('a certificate that soon expires is reported', nightlyOnly, async (t) => {
   const directory = await temporaryDirectory(t);
   const { flags } = await authority.issue('short', true, [authority], 12);
   const daemon = await startDaemon({ directory, flags });

@@ -2,6 +2,7 @@
 import t from 'tap';
 import { noFullEngine } from '../../support/engines.ts';
 import { namespacesMissing } from '../../support/namespaces.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 import { Host } from './host.ts';
 import { blocksOf } from './page.ts';
 
@@ -22,6 +23,7 @@ t.test('the functions of the guide to extensions', { skip, timeout: 150_000 }, a
   t.match(await follow(t, 'Functions in JavaScript'), /äpfel-rot\s+zitrone.*6\.0/s);
 });
 
-t.test('its virtual tables', { skip: skip || noFullEngine, timeout: 150_000 }, async (t) => {
+const skipTables = skip || noFullEngine || nightlyOnly.skip;
+t.test('its virtual tables', { skip: skipTables, timeout: 150_000 }, async (t) => {
   t.match(await follow(t, 'FTS4, Geopoly and sqlite-vec'), /<b>index<\/b>.*7\s+5\.0/s);
 });
