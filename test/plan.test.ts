@@ -89,8 +89,10 @@ t.test('the table of times orders the files, and names those that are much slowe
   ]);
   const slowMachine = muchSlower(times([40, ...Array(20).fill(20)]), times(Array(21).fill(10)));
   t.strictSame(slowMachine, ['0: 40.0 s of CPU instead of 20.0 s']);
-  t.strictSame(shuffled(plans, 1), shuffled(plans, 1));
-  t.strictNotSame(shuffled(plans, 1), shuffled(plans, 2));
+  // Compare strings, because tap computes a diff of unequal lists even when it expects them.
+  const order = (seed) => JSON.stringify(shuffled(plans, seed));
+  t.equal(order(1), order(1));
+  t.not(order(1), order(2));
 });
 
 t.test('a change selects the tests that import it, mirror it or name its command', async (t) => {

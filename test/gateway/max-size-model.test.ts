@@ -6,7 +6,7 @@ import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
-import { numberSetting, testSeed } from '../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../support/settings.ts';
 import { request } from '../support/wire.ts';
 import { Harness } from './harness.ts';
 import { blobs, limitPages, placements } from './quota-support.ts';
@@ -16,7 +16,7 @@ import { blobs, limitPages, placements } from './quota-support.ts';
  * decide which of them the server must refuse. Most limits are within one page of that decision.
  */
 
-const minSteps = numberSetting('QUOTA_STEPS', { short: 40, full: 40, nightly: 1000 });
+const minSteps = numberSetting('QUOTA_STEPS', { short: 20, full: 20, nightly: 1000 });
 const random = seededRandom(testSeed);
 const pick = <Item>(items: readonly Item[]): Item => items[random.int(0, items.length - 1)];
 
@@ -132,7 +132,7 @@ function generate(directory: string): Step[] {
 const steps = generate(await temporaryDirectory(t));
 t.comment(`${steps.length} transactions`);
 
-for (const [name, options] of Object.entries(placements)) {
+for (const [name, options] of sampleOf('QUOTA_PLACEMENTS', Object.entries(placements), 2)) {
   t.test(`max-size refuses what the model refuses, ${name}`, async (t) => {
     const harness = new Harness(options);
     const [client, other] = [await harness.open(), await harness.open()];

@@ -1,6 +1,7 @@
 // Plan: long
 
 import t, { type Test } from 'tap';
+import { nightlyOnly } from '../support/settings.ts';
 import { request } from '../support/wire.ts';
 import { Harness, show } from './harness.ts';
 
@@ -9,7 +10,8 @@ const long =
   'WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT 100000) SELECT count(*) FROM n';
 
 for (const otherEngine of [false, true]) {
-  t.test(otherEngine ? 'with wa-sqlite' : 'with sqlite-wasm', (t) => {
+  const options = otherEngine ? nightlyOnly : {};
+  t.test(otherEngine ? 'with wa-sqlite' : 'with sqlite-wasm', options, (t) => {
     tests(t, otherEngine);
     t.end();
   });

@@ -6,7 +6,7 @@ import { connectionCount, type Step, sessionOf } from '../suites/interop/random-
 import { numberSetting, testSeed } from '../support/settings.ts';
 import { type Client, Harness, type HarnessOptions } from './harness.ts';
 
-const sessions = numberSetting('SAME_ANSWERS', { short: 3, full: 4, nightly: 10 });
+const sessions = numberSetting('SAME_ANSWERS', { short: 2, full: 2, nightly: 10 });
 const seed = testSeed;
 
 t.setTimeout(60_000 + sessions * 10_000);

@@ -1,13 +1,15 @@
 // Plan: long
 
 import t, { type Test } from 'tap';
+import { nightlyOnly } from '../support/settings.ts';
 import { request } from '../support/wire.ts';
 import { Harness, type HarnessOptions, show } from './harness.ts';
 
 const endless = 'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)';
 
 for (const otherEngine of [false, true]) {
-  t.test(otherEngine ? 'with wa-sqlite' : 'with sqlite-wasm', (t) => {
+  const options = otherEngine ? nightlyOnly : {};
+  t.test(otherEngine ? 'with wa-sqlite' : 'with sqlite-wasm', options, (t) => {
     tests(t, otherEngine);
     t.end();
   });

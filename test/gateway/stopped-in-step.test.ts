@@ -6,6 +6,7 @@
  */
 import t from 'tap';
 import { loadEngine } from '../../src/sql-loader/engine-loader.ts';
+import { nightlyOnly } from '../support/settings.ts';
 import { Harness } from './harness.ts';
 
 const padded = "SELECT v, length(printf('%.*c', 2000000 + v, 'x')) FROM t";
@@ -96,7 +97,8 @@ t.test('ordinary work on large values stays on the main thread', async (t) => {
 });
 
 for (const engine of ['sqlite-wasm', 'wa-sqlite']) {
-  t.test(`common functions move only at their true cost: ${engine}`, async (t) => {
+  const options = engine === 'wa-sqlite' ? nightlyOnly : {};
+  t.test(`common functions move only at their true cost: ${engine}`, options, async (t) => {
     const { a, seen } = await open({ limits: { budgetMs: 3 }, wrapEngine: loadEngine(engine) });
     const elsewhere = await new Harness({ moving: 'none' }).open();
     const check = async (call, bytes, moves) => {
@@ -138,7 +140,9 @@ t.test('an integrity check never reports a stop as damage', async (t) => {
 
 for (const begin of ['BEGIN', 'BEGIN CONCURRENT']) {
   for (const end of ['COMMIT', 'SAVEPOINT s; COMMIT']) {
-    t.test(`${end} moves if FTS5 merges its index, after ${begin}`, async (t) => {
+    // CI covers each beginning and each end once.
+    const options = (begin === 'BEGIN') === (end === 'COMMIT') ? {} : nightlyOnly;
+    t.test(`${end} moves if FTS5 merges its index, after ${begin}`, options, async (t) => {
       const { a, b, seen } = await open({ limits: { budgetMs: 3 } });
       await a.exec(`CREATE VIRTUAL TABLE f USING fts5(v);
         INSERT INTO f (f, rank) VALUES ('automerge', 0), ('crisismerge', 2), ('pgsz', 32);

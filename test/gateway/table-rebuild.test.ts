@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { keepChildRowsHint } from '../../src/base/sql-hints.ts';
-import { isNightly } from '../support/settings.ts';
+import { isNightly, nightlyOnly } from '../support/settings.ts';
 import { request } from '../support/wire.ts';
 import { Harness } from './harness.ts';
 
@@ -21,6 +21,7 @@ const rebuild = (name) => [
 for (const [moving, otherEngine] of [['none'], ['all'], ['all', true]]) {
   t.test(
     `DROP TABLE spares the children of a table that is being rebuilt: ${moving} ${otherEngine ?? ''}`,
+    otherEngine ? nightlyOnly : {},
     async (t) => {
       const harness = new Harness({ moving, otherEngine });
       let databases = 0;
@@ -277,10 +278,11 @@ const migrations = {
 };
 
 for (const [moving, otherEngine] of [['none'], ['some'], ['all'], ['all', true]]) {
-  // Both ways to begin a transaction run on the main thread, and with moves.
-  const ways = isNightly || moving === 'none' ? [0, 1] : [moving === 'all' && !otherEngine ? 1 : 0];
+  // CI covers one way to begin a transaction on the main thread, and the other with moves.
+  const ways = isNightly ? [0, 1] : [moving === 'all' ? 1 : 0];
   t.test(
     `a rebuild keeps the child rows, and other drops cascade: ${moving} ${otherEngine ?? ''}`,
+    moving === 'some' || otherEngine ? nightlyOnly : {},
     async (t) => {
       const harness = new Harness({ moving, otherEngine, machineLimits: { maxDatabases: 200 } });
       for (const [name, [sql, outcome, before = '']] of Object.entries(migrations)) {

@@ -8,6 +8,7 @@ import { builtDqlited } from '../support/built-program.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { outside } from '../support/outside.ts';
+import { sampleOf } from '../support/settings.ts';
 import { Application, drivers } from './application.ts';
 
 const mode = (value: string) => [`PRAGMA journal_mode=${value}`, 'PRAGMA journal_mode'];
@@ -43,7 +44,7 @@ const scripts = {
 
 const daemon = await daemonFor(t);
 
-for (const name of ['libsqlite3', 'APSW'] as const) {
+for (const name of sampleOf('WAL_DRIVERS', ['libsqlite3', 'APSW'] as const, 1)) {
   await t.test(name, async (t) => {
     const file = join(await temporaryDirectory(t), 'local.db');
     sqlite(file, 'PRAGMA journal_mode=WAL');

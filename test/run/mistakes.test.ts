@@ -4,6 +4,7 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
+import { sampleOf } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { launcherFor } from './launcher.ts';
 
@@ -75,7 +76,8 @@ t.test('a new database is reported, with a way to initialize it', (t) =>
 );
 
 t.test('a copy is reported even if it comes first, and the program exits at once', async (t) => {
-  for (const copy of ['cp app.db backup.db', 'tar -cf backup.tar app.db', 'gzip -kf app.db']) {
+  const copies = ['cp app.db backup.db', 'tar -cf backup.tar app.db', 'gzip -kf app.db'];
+  for (const copy of sampleOf('COPYING_TOOLS', copies, 1)) {
     const { err } = await run(['sh', '-c', `${copy}; sqlite3 app.db 'SELECT 1'`]);
     t.match(err, /^dqlited: app\.db has been read as an ordinary file.*\n$/, copy);
   }

@@ -8,7 +8,7 @@ import { rulesOfFile } from '../../src/runtime/process/zone-rules.ts';
 import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
 import { freePort } from '../support/ports.ts';
 import { startServer } from '../support/server-process.ts';
-import { numberSetting } from '../support/settings.ts';
+import { numberSetting, sampleOf } from '../support/settings.ts';
 import { ask } from '../support/web-client.ts';
 
 t.setTimeout(600_000);
@@ -59,7 +59,7 @@ t.test('the rule at the end of a file continues it, and a truncated file is igno
 const canMount = spawnSync('unshare', ['--mount', 'true']).status === 0;
 const mount = `mount --bind ${berlin} /etc/localtime && exec env -u TZ "$@"`;
 
-for (const [name, [command, ...prefix], skip] of [
+const zoneSources = [
   ['a POSIX rule', ['env', `TZ=${rule}`]],
   ['a zone whose file is not installed', ['env', 'TZ=Europe/Berlin', 'TZDIR=/nowhere']],
   [
@@ -67,7 +67,9 @@ for (const [name, [command, ...prefix], skip] of [
     ['unshare', '--mount', 'sh', '-c', mount, 'sh'],
     !canMount && 'needs a mount namespace',
   ],
-]) {
+];
+
+for (const [name, [command, ...prefix], skip] of sampleOf('ZONE_SERVERS', zoneSources, 1)) {
   t.test(`a server follows ${name} on every thread`, { skip }, async (t) => {
     const plain = daemonCommand({ directory: await temporaryDirectory(t), port: await freePort() });
     const args = [...prefix, plain.command, ...plain.args];

@@ -5,6 +5,15 @@ import { system } from '../../../src/runtime/native/system.ts';
 import { collectWhenIdle } from '../../../src/runtime/process/idle-garbage.ts';
 import { coarseClock } from '../../../src/runtime/process/node-clock.ts';
 
+/** Replaces a method. `t.capture` would record a stack trace for each of thousands of calls. */
+function stub(t, object, name, fake) {
+  const original = object[name];
+  object[name] = fake;
+  t.teardown(() => {
+    object[name] = original;
+  });
+}
+
 /**
  * Simulates a thread through consecutive five-second intervals, each given as the event loop's
  * active time and the CPU time. Returns the indexes of the intervals that end with a collection.
@@ -14,14 +23,14 @@ function collectionsIn(t, intervals, { knowsCpuTime = true, versionAt, growth = 
   let ranMs = 1;
   let check = () => {};
   // The real function cannot do the subtraction: it returns zeros until the event loop has started.
-  t.capture(performance, 'eventLoopUtilization', (now = loop, since = { active: 0, idle: 0 }) => ({
+  stub(t, performance, 'eventLoopUtilization', (now = loop, since = { active: 0, idle: 0 }) => ({
     active: now.active - since.active,
     idle: now.idle - since.idle,
   }));
-  t.capture(system, 'openThreadTimes', () =>
+  stub(t, system, 'openThreadTimes', () =>
     knowsCpuTime ? { read: () => ({ ranMs }), close() {} } : undefined,
   );
-  t.capture(coarseClock, 'after', (_, run) => {
+  stub(t, coarseClock, 'after', (_, run) => {
     check = run;
   });
   const collections = [];
