@@ -167,9 +167,16 @@ function filesUnder(directory: string): string[] {
   });
 }
 
-function read(path: string): string {
-  return readFileSync(join(root, path), 'utf8');
+/** Computes a result only once for each file, because many checks and links lead to the same. */
+function perFile<T>(compute: (path: string) => T): (path: string) => T {
+  const results = new Map<string, T>();
+  return (path) => {
+    if (!results.has(path)) results.set(path, compute(path));
+    return results.get(path) as T;
+  };
 }
+
+const read = perFile((path) => readFileSync(join(root, path), 'utf8'));
 
 const sources = ['src', 'packages'].flatMap(filesUnder).filter((path) => /\.tsx?$/.test(path));
 const code = ['src', 'packages', 'test', 'scripts', 'bench']
@@ -302,14 +309,16 @@ t.test('the server uses the client through one entry point', (t) => {
 });
 
 t.test('no modules import each other in a circle', (t) => {
+  const circles: string[] = [];
   const done = new Set<string>();
   const follow = (module: string, path: readonly string[]): void => {
-    t.notOk(path.includes(module), [...path, module].join(' -> '));
+    if (path.includes(module)) circles.push([...path, module].join(' -> '));
     if (done.has(module) || path.includes(module)) return;
     for (const next of mayImport[module] ?? []) follow(next, [...path, module]);
     done.add(module);
   };
   for (const module of Object.keys(mayImport)) follow(module, []);
+  t.strictSame(circles, []);
   t.end();
 });
 
@@ -427,12 +436,13 @@ const manual = ['README.md', 'CHANGELOG.md', 'CONTRIBUTING.md', ...markdownUnder
 
 t.test('links between the documents lead to a file, and to a heading in it', (t) => {
   const others = ['packages', 'examples', 'bench', 'test', 'native-aio'].flatMap(markdownUnder);
+  const anchorsIn = perFile(anchorsOf);
   const broken = [...manual, 'SECURITY.md', ...others].flatMap((page) =>
     [...proseOf(page).matchAll(/\]\((?!https?:)([^)#]*)(?:#([^)]*))?\)/g)]
       .filter(([, target = '', anchor]) => {
         const path = target === '' ? page : join(dirname(page), target);
         if (statSync(join(root, path), { throwIfNoEntry: false }) === undefined) return true;
-        return anchor !== undefined && !anchorsOf(path).includes(anchor);
+        return anchor !== undefined && !anchorsIn(path).includes(anchor);
       })
       .map(([link]) => `${page}: ${link}`),
   );

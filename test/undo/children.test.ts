@@ -10,13 +10,15 @@ import { siteFor } from './site.ts';
 
 t.setTimeout(600_000);
 
+const site = await siteFor(t);
+const siteWithoutNotes = await siteFor(t, ['--engine', 'wa-sqlite']);
+
 const parents = `CREATE TABLE p (id INTEGER PRIMARY KEY, name, v);
   INSERT INTO p VALUES (1, 'Ann', 0), (2, 'Bob', 0), (3, 'Cy', 0)`;
 const replace = "REPLACE INTO p (id, name, v) VALUES (1, 'Zed', 0)";
 const adopt = 'INSERT INTO c VALUES (9, 1, 0)';
 
 t.test('a script refuses children that are newer than itself under a reused id', async (t) => {
-  const site = await siteFor(t);
   const shapes = [
     ['(id INTEGER PRIMARY KEY, p REFERENCES p, v)', 'off'],
     ['(id, p TEXT REFERENCES p, v)', 'on'],
@@ -56,7 +58,6 @@ t.test('a script refuses children that are newer than itself under a reused id',
 });
 
 t.test('a script restores no child to a parent that is newer than itself', async (t) => {
-  const site = await siteFor(t);
   await site.sql(
     'app',
     parents,
@@ -84,7 +85,7 @@ t.test('a script restores no child to a parent that is newer than itself', async
 });
 
 t.test('without reuse notes, an undo refuses if a child may go to another parent', async (t) => {
-  const site = await siteFor(t, ['--engine', 'wa-sqlite']);
+  const site = siteWithoutNotes;
   const setup = `${parents};
     CREATE TABLE c (id INTEGER PRIMARY KEY, p REFERENCES p ON DELETE CASCADE ON UPDATE CASCADE, v);
     INSERT INTO c VALUES (7, 1, 0), (8, 2, 0)`;
@@ -122,7 +123,7 @@ t.test('without reuse notes, an undo refuses if a child may go to another parent
 });
 
 t.test('a write that cannot be told from a replacement counts up to the last moment', async (t) => {
-  const site = await siteFor(t, ['--engine', 'wa-sqlite']);
+  const site = siteWithoutNotes;
   const proxy = await FaultyProxy.before(t, [site.daemon.address]);
   await site.sql(
     'app',
@@ -138,15 +139,14 @@ t.test('a write that cannot be told from a replacement counts up to the last mom
 });
 
 t.test('no child goes to a parent that a program under `dqlited run` has added', async (t) => {
-  const site = await siteFor(t);
-  await site.sql('app', parents, 'CREATE TABLE c (p REFERENCES p); INSERT INTO c VALUES (3)');
-  const [{ id }] = await site.commits('app', 'DELETE FROM c');
+  await site.sql('own', parents, 'CREATE TABLE c (p REFERENCES p); INSERT INTO c VALUES (3)');
+  const [{ id }] = await site.commits('own', 'DELETE FROM c');
   const reuse = "BEGIN; DELETE FROM p WHERE id = 3; INSERT INTO p (name) VALUES ('Di'); COMMIT";
-  const run = ['run', ...site.servers, '--map', 'app.db=app', '--', 'sqlite3', 'app.db', reuse];
+  const run = ['run', ...site.servers, '--map', 'app.db=own', '--', 'sqlite3', 'app.db', reuse];
   t.match(await builtDqlited(run, { cwd: site.directory }), { code: 0 });
-  t.match(await site.undo('app', id, '--yes'), { code: 1, err: /--no-strict.*--copy-to/s });
+  t.match(await site.undo('own', id, '--yes'), { code: 1, err: /--no-strict.*--copy-to/s });
   t.equal(
-    await site.sql('app', 'SELECT name FROM p WHERE id = 3', 'SELECT count(*) FROM c'),
+    await site.sql('own', 'SELECT name FROM p WHERE id = 3', 'SELECT count(*) FROM c'),
     'Di\n0',
   );
 });

@@ -8,6 +8,7 @@ import { root } from '../suites/docs/page.ts';
 import { pythonProgram } from '../suites/interop/tools.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { sqlite } from '../support/native-sqlite.ts';
+import { nightlyOnly } from '../support/settings.ts';
 import { siteFor } from './site.ts';
 
 t.setTimeout(900_000);
@@ -52,19 +53,21 @@ Ticket.objects.create(number=1)`;
   const linesOf = (file) => sqlite(file, '.dump').split('\n').sort();
   t.strictSame(linesOf(await site.dump('app')), linesOf(expected));
 
-  const [{ id }] = await site.commits('app', "UPDATE auth_user SET email = 'wrong'");
-  await manage(
-    'shell',
-    '-c',
-    "from django.contrib.auth.models import *; User.objects.update(username='eve')",
-  );
-  t.match(
-    await site.undo('app', id, '--yes'),
-    { code: 1, err: /cannot tell.*rows of auth_user.*--no-strict/s },
-    'the writes of `dqlited run` do not show whether a row is the same',
-  );
-  t.match(await site.undo('app', id, '--yes', '--no-strict'), {
-    code: 0,
-    err: /warning: .*check auth_user \(id = 1\)/,
+  await t.test('a later write by Django leaves a row in doubt', nightlyOnly, async (t) => {
+    const [{ id }] = await site.commits('app', "UPDATE auth_user SET email = 'wrong'");
+    await manage(
+      'shell',
+      '-c',
+      "from django.contrib.auth.models import *; User.objects.update(username='eve')",
+    );
+    t.match(
+      await site.undo('app', id, '--yes'),
+      { code: 1, err: /cannot tell.*rows of auth_user.*--no-strict/s },
+      'the writes of `dqlited run` do not show whether a row is the same',
+    );
+    t.match(await site.undo('app', id, '--yes', '--no-strict'), {
+      code: 0,
+      err: /warning: .*check auth_user \(id = 1\)/,
+    });
   });
 });

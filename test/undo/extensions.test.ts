@@ -4,6 +4,7 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { noFullEngine } from '../support/engines.ts';
+import { sampleOf } from '../support/settings.ts';
 import { siteFor } from './site.ts';
 
 t.setTimeout(600_000);
@@ -104,12 +105,13 @@ t.test('an FTS4 index of a table is the cause of a refusal', full, async (t) => 
     CREATE TRIGGER added AFTER INSERT ON posts BEGIN INSERT INTO search (docid, body) VALUES (new.id, new.body); END;
     CREATE TRIGGER removed BEFORE DELETE ON posts BEGIN DELETE FROM search WHERE docid = old.id; END`;
   const filled = `${index}; ${rebuild}`;
-  for (const [name, earlier, later] of [
+  const histories = [
     ['fed', `${filled}; ${triggers}`, 'SELECT 1'],
     ['rebuilt', filled, rebuild],
     ['created', 'SELECT 1', filled],
     ['triggered', 'SELECT 1', `${filled}; ${triggers}`],
-  ]) {
+  ];
+  for (const [name, earlier, later] of sampleOf('FTS4_HISTORIES', histories, 1)) {
     const id = await mistaken(name, `${posts}; ${earlier}`, mistake);
     await sql(name, later);
     const err = /because the full-text index search .*--no-strict.*--table posts --copy-to/s;

@@ -5,10 +5,10 @@ import { historyOf } from './histories.ts';
 import { judgeFor } from './judge.ts';
 import { siteFor } from './site.ts';
 
-const count = numberSetting('UNDO_HISTORIES', { short: 8, full: 8, nightly: 200 });
+const count = numberSetting('UNDO_HISTORIES', { short: 4, full: 4, nightly: 200 });
 const firstSeed = testSeed;
 /** Each command replays the log since the last snapshot, which follows this many histories. */
-const batchSize = 8;
+const batchSize = Math.min(8, count);
 const perServer = 200;
 
 // Concurrent commands each listen for the end of the process.

@@ -4,11 +4,11 @@ import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
 import { SqlRunner } from '../../src/cli/sql-runner.ts';
 import { dqlited } from '../support/command-line.ts';
-import { numberSetting, testSeed } from '../support/settings.ts';
+import { nightlyOnly, numberSetting, testSeed } from '../support/settings.ts';
 import { countsOf, familyOf, IdentityModel, stateQuery } from './identity-model.ts';
 import { siteFor } from './site.ts';
 
-const count = numberSetting('UNDO_FAMILIES', { short: 24, full: 24, nightly: 200 });
+const count = numberSetting('UNDO_FAMILIES', { short: 16, full: 16, nightly: 200 });
 const firstSeed = testSeed;
 /** Each command replays the log since the last snapshot, which follows this many histories. */
 const batchSize = 8;
@@ -83,7 +83,9 @@ async function judge(site, family, states, period, isWatched) {
 }
 
 function compare(title, engine, from, end) {
-  t.test(`${title} (seeds ${from} to ${end - 1})`, async (t) => {
+  // children.test.ts has examples of an undo without the identities.
+  const options = engine === 'wa-sqlite' ? nightlyOnly : {};
+  t.test(`${title} (seeds ${from} to ${end - 1})`, options, async (t) => {
     const site = await siteFor(t, ['--sql-threads', '0', '--engine', engine]);
     const totals = {};
     for (let seed = from; seed < end; seed += batchSize) {

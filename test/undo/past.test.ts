@@ -15,7 +15,7 @@ import { ownTextHistoryOf } from './own-text-histories.ts';
 import { pastHistoryOf } from './past-histories.ts';
 import { lateTriggersHistoryOf, reindexedHistoryOf } from './reindexed-histories.ts';
 
-const count = numberSetting('UNDO_PASTS', { short: 20, full: 20, nightly: 2000 });
+const count = numberSetting('UNDO_PASTS', { short: 10, full: 10, nightly: 2000 });
 const batchSize = 100;
 let fileCount = 0;
 

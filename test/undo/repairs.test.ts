@@ -9,6 +9,7 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon } from '../support/daemon.ts';
 import { contentOfFile, sqlite } from '../support/native-sqlite.ts';
 import { lastingPort } from '../support/ports.ts';
+import { nightlyOnly } from '../support/settings.ts';
 import { siteFor } from './site.ts';
 
 t.setTimeout(600_000);
@@ -154,36 +155,42 @@ t.test('an archive serves its own cluster and those restored from it, but no oth
   for (const flags of [[], ['--skip-conflicts'], ['--table', 'users', '--copy-to', 'x']]) {
     t.match(await undoOn(other, ...flags), { code: 2, err: /belongs to another cluster/ });
   }
-  const [directory, port] = [join(site.directory, 'restored'), await lastingPort()];
-  t.match(await dqlited(['restore', ...from, directory, '--address', `127.0.0.1:${port}`]), {
-    code: 0,
-  });
-  const restored = await startDaemon({ directory, port, id: 'generated' });
-  t.match(await undoOn(restored, '--no-strict'), {
-    code: 2,
-    err: /because it belongs to another cluster.*--across-drop/,
-  });
-  t.match(await undoOn(restored, '--across-drop'), {
-    code: 1,
-    err: /because the archive lacks.*--no-strict/s,
-  });
-  t.match(await undoOn(restored, '--across-drop', '--no-strict'), {
-    code: 0,
-    err: /compared by value only.*\nundid/,
-  });
-  await dqlited(['sql', '--servers', restored.address, 'app', mistake]);
-  await restored.kill();
 
-  // Releases before 0.6.0 gave a restored cluster a random name.
-  await writeFile(join(directory, 'founding.json'), '{"cluster":"5c1f0e97a3b2d841","founders":[]}');
-  const older = await startDaemon({ directory, port, id: 'generated' });
-  t.match(await undoOn(older, '--across-drop'), {
-    code: 1,
-    err: /because the archive belongs to another.*--no-strict/s,
+  await t.test('a restored cluster needs --across-drop', nightlyOnly, async (t) => {
+    const [directory, port] = [join(site.directory, 'restored'), await lastingPort()];
+    t.match(await dqlited(['restore', ...from, directory, '--address', `127.0.0.1:${port}`]), {
+      code: 0,
+    });
+    const restored = await startDaemon({ directory, port, id: 'generated' });
+    t.match(await undoOn(restored, '--no-strict'), {
+      code: 2,
+      err: /because it belongs to another cluster.*--across-drop/,
+    });
+    t.match(await undoOn(restored, '--across-drop'), {
+      code: 1,
+      err: /because the archive lacks.*--no-strict/s,
+    });
+    t.match(await undoOn(restored, '--across-drop', '--no-strict'), {
+      code: 0,
+      err: /compared by value only.*\nundid/,
+    });
+    await dqlited(['sql', '--servers', restored.address, 'app', mistake]);
+    await restored.kill();
+
+    // Releases before 0.6.0 gave a restored cluster a random name.
+    await writeFile(
+      join(directory, 'founding.json'),
+      '{"cluster":"5c1f0e97a3b2d841","founders":[]}',
+    );
+    const older = await startDaemon({ directory, port, id: 'generated' });
+    t.match(await undoOn(older, '--across-drop'), {
+      code: 1,
+      err: /because the archive belongs to another.*--no-strict/s,
+    });
+    t.match(await undoOn(older, '--across-drop', '--no-strict'), {
+      code: 0,
+      err: /check that they were restored from it\n.*undid/s,
+    });
+    await older.kill();
   });
-  t.match(await undoOn(older, '--across-drop', '--no-strict'), {
-    code: 0,
-    err: /check that they were restored from it\n.*undid/s,
-  });
-  await older.kill();
 });

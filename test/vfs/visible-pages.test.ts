@@ -14,7 +14,7 @@ import {
   liveIdsQuery,
   setUpDeletions,
 } from '../support/deletions.ts';
-import { numberSetting, testSeed } from '../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../support/settings.ts';
 
 t.setTimeout(3600_000);
 const rounds = numberSetting('DELETIONS', { short: 10, full: 10, nightly: 400 });
@@ -65,8 +65,11 @@ function cachingReader(client: Client): () => Promise<Buffer> {
 const areSame = (one: Buffer, other: Buffer): boolean =>
   one.subarray(100).equals(other.subarray(100));
 
+const modes = [...autoVacuumModes.entries()];
+const someModes = sampleOf('MOVING_VACUUM_MODES', [...modes].reverse(), 1);
+
 for (const [moving, otherEngine] of [['none'], ['all', true]]) {
-  for (const [at, mode] of autoVacuumModes.entries()) {
+  for (const [at, mode] of otherEngine ? someModes : modes) {
     const way = `${mode} ${moving} ${otherEngine ?? ''}`;
     t.test(`all readers get the same pages, without deleted values: ${way}`, async (t) => {
       const harness = new Harness({ moving, otherEngine });

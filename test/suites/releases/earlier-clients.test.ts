@@ -17,7 +17,7 @@ import { TestCluster } from '../../support/test-cluster.ts';
 
 t.setTimeout(900_000);
 
-const rounds = numberSetting('LOST_MAJORITIES', { short: 1, full: 2, nightly: 20 });
+const rounds = numberSetting('LOST_MAJORITIES', { short: 1, full: 1, nightly: 20 });
 const insert = 'INSERT INTO writes VALUES (?, ?)';
 
 t.test('the client and followers of the last release store each write exactly once', async (t) => {

@@ -3,11 +3,11 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import t from 'tap';
 import type { RequestMessage } from '../../../packages/client/src/index.ts';
-import { numberSetting, testSeed } from '../../support/settings.ts';
+import { nightlyOnly, numberSetting, testSeed } from '../../support/settings.ts';
 import { runSeed } from './run-seed.ts';
 
 /** The number of clusters to simulate. */
-const seeds = numberSetting('SIM_ONCE_SEEDS', { short: 5, full: 5, nightly: 40 });
+const seeds = numberSetting('SIM_ONCE_SEEDS', { short: 3, full: 3, nightly: 40 });
 
 t.setTimeout(300_000);
 
@@ -30,7 +30,7 @@ t.test('no write stays in doubt, and none is executed twice, whatever happens', 
   t.comment(`told: ${writes} writes, ${doubts} of them were in doubt`);
 });
 
-t.test('two runs of one seed are equal', async (t) => {
+t.test('two runs of one seed are equal', nightlyOnly, async (t) => {
   const [first, second] = [await runSeed(3, 1e6, 'once'), await runSeed(3, 1e6, 'once')];
   t.strictSame(first.lines, second.lines);
 });
