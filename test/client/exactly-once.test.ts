@@ -9,7 +9,7 @@ import { numberSetting } from '../support/settings.ts';
 const { startTestCluster } = await packageModule('testing');
 
 const writers = 8;
-const rounds = numberSetting('LOST_LEADERS', { short: 4, full: 5, nightly: 10 });
+const rounds = numberSetting('LOST_LEADERS', { short: 3, full: 3, nightly: 10 });
 
 t.test('no write is doubled or lost, and none stays in doubt, when leaders are lost', async (t) => {
   const cluster = await startTestCluster(3);

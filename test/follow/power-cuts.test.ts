@@ -16,7 +16,7 @@ import { startServer } from '../support/server-process.ts';
 import { numberSetting, sampleOf, testSeed } from '../support/settings.ts';
 import { bankQuery, clientOf, createBank, followCommand, startTransfers } from './following.ts';
 
-const cuts = numberSetting('POWER_CUTS', { short: 2, full: 4, nightly: 20 });
+const cuts = numberSetting('POWER_CUTS', { short: 2, full: 3, nightly: 20 });
 const random = seededRandom(testSeed);
 const timeout = 3_600_000;
 t.setTimeout(timeout);

@@ -1,4 +1,5 @@
 import t from 'tap';
+import { sampleOf } from '../support/settings.ts';
 import { Harness } from './harness.ts';
 
 const schema = `CREATE TABLE parents (id INTEGER PRIMARY KEY); INSERT INTO parents VALUES (1);
@@ -11,7 +12,9 @@ const alter = (column, definition) =>
   `ALTER TABLE "the users" ALTER COLUMN "${column}" TO "${column}" ${definition}`;
 const text = "SELECT sql FROM sqlite_master WHERE name = 'the users'";
 
-for (const [moving, otherEngine] of [['none'], ['all'], ['all', true]]) {
+const variants = sampleOf('ALTER_COLUMN_VARIANTS', [['none'], ['all'], ['all', true]], 2);
+
+for (const [moving, otherEngine] of variants) {
   const open = async () => {
     const harness = new Harness({ moving, otherEngine });
     const [client, other] = [await harness.open(), await harness.open()];

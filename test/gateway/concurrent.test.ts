@@ -1,5 +1,6 @@
 import t from 'tap';
 import { openFlag } from '../../src/protocol/open-flags.ts';
+import { sampleOf } from '../support/settings.ts';
 import { request } from '../support/wire.ts';
 import { type Client, Harness, type HarnessOptions, show } from './harness.ts';
 
@@ -33,7 +34,7 @@ function conflictsOf({ harness }: Client): Record<string, number> {
 
 const holdsLock = ({ session }: Client): boolean => session.status.holdsWriteLock;
 
-for (const moving of ['none', 'long'] as const) {
+for (const moving of sampleOf('CONCURRENT_MOVES', ['long', 'none'] as const, 1)) {
   const test = (name: string, run: (t, ...clients: Client[]) => Promise<void>): void => {
     t.test(`${name} (moving: ${moving})`, async (t) => {
       const clients = await three({ moving, limits: { connectionCacheBytes: 0 } });

@@ -1,6 +1,7 @@
 // Plan: long
 
 import t from 'tap';
+import { sampleOf } from '../support/settings.ts';
 import { request } from '../support/wire.ts';
 import { hurry } from './disturbances.ts';
 import { type Client, Harness, show } from './harness.ts';
@@ -41,7 +42,7 @@ const writes = {
   'a write with a long text': `/* ${'='.repeat(40_000)} */ ${insert}`,
 };
 
-for (const moving of ['none', 'long', 'all'] as const) {
+for (const moving of sampleOf('DEFERRED_MOVES', ['long', 'none', 'all'] as const, 1)) {
   t.test(`the first write validates the reads (moving: ${moving})`, async (t) => {
     const { a, b } = await open({ moving });
     const cases = [

@@ -2,6 +2,7 @@
 
 import t from 'tap';
 import { SessionBug } from '../../src/base/assert.ts';
+import { sampleOf } from '../support/settings.ts';
 import { request } from '../support/wire.ts';
 import { hurry } from './disturbances.ts';
 import { Harness, show } from './harness.ts';
@@ -108,9 +109,11 @@ const aborts = {
   },
 };
 
+const ends = sampleOf('ABORT_ENDINGS', ['COMMIT', 'ROLLBACK', 'BEGIN; COMMIT'], 1);
+
 for (const [name, { begin = 'BEGIN', error, options, run }] of Object.entries(aborts)) {
   t.test(`statements fail until the client ends its transaction, when ${name}`, async (t) => {
-    for (const end of ['ROLLBACK', 'BEGIN; COMMIT', 'COMMIT']) {
+    for (const end of ends) {
       const { a, b, harness } = await open(options);
       a.send(request.prepare(credit));
       const { statement } = await a.expect('statement');

@@ -5,7 +5,7 @@ import t, { type Test } from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import type { Job } from '../../src/sql/thread/messages.ts';
 import { loadEngine } from '../../src/sql-loader/engine-loader.ts';
-import { numberSetting, testSeed } from '../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../support/settings.ts';
 import { Harness, type HarnessOptions } from './harness.ts';
 
 /** A condition that is true, and makes a statement too long for the main thread. */
@@ -25,7 +25,7 @@ async function open(t: Test, schema: string, options: HarnessOptions = {}) {
   return { a, b, harness, jobs, moves };
 }
 
-for (const engine of ['sqlite-wasm', 'wa-sqlite'] as const) {
+for (const engine of sampleOf('LONE_READ_ENGINES', ['sqlite-wasm', 'wa-sqlite'] as const, 1)) {
   for (const begin of ['BEGIN', 'BEGIN IMMEDIATE', 'BEGIN CONCURRENT']) {
     t.test(`a long read sees its transaction, which stays: ${begin}, ${engine}`, async (t) => {
       const schema = `CREATE TABLE t (id INTEGER PRIMARY KEY, v); CREATE INDEX i ON t (length(v));
@@ -48,7 +48,7 @@ for (const engine of ['sqlite-wasm', 'wa-sqlite'] as const) {
       const committed = () => b.query(contents(slow));
       for (
         let round = 0;
-        round < numberSetting('ROUNDS', { short: 4, full: 4, nightly: 100 });
+        round < numberSetting('ROUNDS', { short: 3, full: 3, nightly: 100 });
         round++
       ) {
         const before = await committed();

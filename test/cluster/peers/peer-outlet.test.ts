@@ -7,6 +7,7 @@ import type { ServerId } from '../../../src/base/ids.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import { type PeerLimits, peerLimits } from '../../../src/cluster/peers/peer-limits.ts';
 import { PeerOutlet } from '../../../src/cluster/peers/peer-outlet.ts';
+import { numberSetting } from '../../support/settings.ts';
 import {
   type Accepted,
   append,
@@ -52,7 +53,9 @@ function dial(t: Test, peer: Accepted, some?: Partial<PeerLimits>): Promise<Open
 
 function noise(length: number, seed: number): Buffer {
   const random = seededRandom(seed);
-  return Buffer.from(Array.from({ length }, () => random.int(0, 255)));
+  const bytes = Buffer.alloc(length);
+  for (let i = 0; i < length; i++) bytes[i] = random.int(0, 255);
+  return bytes;
 }
 
 /**
@@ -195,9 +198,10 @@ t.test('a stream that is not a socket can be written', async (t) => {
   t.equal(Buffer.concat(chunks).toString(), 'onetwo');
 });
 
-t.test('20000 writes that end at once do not call each other recursively', async (t) => {
+t.test('many writes that end at once do not call each other recursively', async (t) => {
   const peer = await listen(t);
-  const count = 20_000;
+  // Each byte is a write of its own, so even the smaller count would overflow the stack.
+  const count = numberSetting('OUTLET_MESSAGES', { short: 2000, full: 2000, nightly: 20_000 });
   const world = worldFor(t, { writeBytes: 1, queuedMessages: count + 1 });
   const to = { id: 2n as ServerId, address: peer.address };
   world.peers.send({ to, message: append(1, 8) });

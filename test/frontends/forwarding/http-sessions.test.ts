@@ -3,6 +3,7 @@
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';
 import { execute, LibsqlStream, statement } from '../../support/libsql.ts';
+import { numberSetting } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 
 const daemon = await daemonFor(t, ['--max-message-size', '1MiB']);
@@ -211,7 +212,8 @@ t.test('a transaction commits the random values that its client has read', async
     'CREATE TABLE t (id DEFAULT (hex(randomblob(16))), n DEFAULT (random()), padding)',
   );
   const ids = async () => (await app.execute('SELECT id, n FROM t')).rows;
-  for (let round = 0; round < 5; round++) {
+  const rounds = numberSetting('RANDOM_VALUE_ROUNDS', { short: 2, full: 2, nightly: 5 });
+  for (let round = 0; round < rounds; round++) {
     await app.send(
       execute('BEGIN'),
       execute('INSERT INTO t (padding) VALUES (1), (zeroblob(3000)), (3)'),
@@ -225,7 +227,7 @@ t.test('a transaction commits the random values that its client has read', async
   }
   t.strictSame(
     await first('random', 'SELECT count(DISTINCT id), count(DISTINCT n) FROM t'),
-    [15, 15],
+    [3 * rounds, 3 * rounds],
   );
 });
 

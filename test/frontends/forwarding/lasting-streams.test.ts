@@ -3,6 +3,7 @@
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';
 import { execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { sharedCluster } from '../../support/shared-servers.ts';
 import { until } from '../../support/until.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
@@ -53,7 +54,7 @@ t.test('a silent stream ends only when it has a transaction or temporary tables'
   }
   await open.execute('BEGIN');
   const patient = [];
-  for (const timeout of ['10m', '0']) {
+  for (const timeout of sampleOf('PATIENT_TIMEOUTS', ['10m', '0'], 1)) {
     const { address } = await daemonFor(t, ['--idle-transaction-timeout', timeout]);
     const stream = new LibsqlStream(`http://${address}/app`);
     await stream.send(execute('BEGIN IMMEDIATE'), execute('CREATE TABLE t (v)'));

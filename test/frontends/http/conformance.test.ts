@@ -1,6 +1,6 @@
 // Plan: long, both-nodes
 
-/** Checks a real server against RFC 9110 and RFC 9112, with and without TLS. */
+/** Checks a real server against RFC 9110 and RFC 9112. The nightly run repeats this with TLS. */
 import { execFile } from 'node:child_process';
 import { once } from 'node:events';
 import { connect } from 'node:net';
@@ -8,6 +8,7 @@ import { connect as connectSecurely } from 'node:tls';
 import t from 'tap';
 import { TestAuthority } from '../../support/certificates.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { post, RawClient } from './echo-server.ts';
 
@@ -75,7 +76,7 @@ async function exchange(client, request) {
   return client.received;
 }
 
-for (const isSecure of [false, true]) {
+for (const isSecure of sampleOf('CONFORMANCE_TRANSPORTS', [false, true], 1)) {
   const transport = isSecure ? 'with TLS' : 'without TLS';
   const open = async (t) => {
     const target = { host: '127.0.0.1', port: daemon.port };

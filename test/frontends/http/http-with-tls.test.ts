@@ -9,6 +9,7 @@ import t from 'tap';
 import { TestAuthority } from '../../support/certificates.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
 import { freePort } from '../../support/ports.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 import { suspend } from '../../support/suspend.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
 import { handshake, request } from '../../support/wire.ts';
@@ -17,27 +18,10 @@ t.setTimeout(300_000);
 
 const authority = await TestAuthority.create(await temporaryDirectory(t));
 const { flags, texts } = await authority.issue('server', true);
-
-t.test('with TLS, the port of --http needs a credential in plain HTTP, too', async (t) => {
-  const http = `127.0.0.1:${await freePort()}`;
-  await daemonFor(t, [...flags, '--http', http]);
-  const body = 'CREATE TABLE t (v)';
-  t.match(await ask(`https://${http}/app`, { ...texts, body }), { status: 200 });
-  const headers = { 'dqlited-client': 'certificate:server' };
-  const refused = ['POST app', 'GET app/dump', 'GET api/status', 'DELETE v1/namespaces/app'];
-  for (const [method, path] of refused.map((line) => line.split(' '))) {
-    t.match(await ask(`http://${http}/${path}`, { method, headers }), { status: 401 }, path);
-  }
-  const socket = await HranaSocket.open(`ws://${http}/app`);
-  t.match(await socket.hello(), { code: 'CERTIFICATE_NEEDED' });
-  for (const path of ['livez', 'readyz', 'metrics', 'health', 'version']) {
-    t.match(await ask(`http://${http}/${path}`), { status: 200 }, path);
-  }
-});
+const http = `127.0.0.1:${await freePort()}`;
+const server = await daemonFor(t, [...flags, '--http', http]);
 
 t.test('a connection keeps its client certificate as it moves between the paths', async (t) => {
-  const http = `127.0.0.1:${await freePort()}`;
-  const server = await daemonFor(t, [...flags, '--http', http]);
   for (const address of [server.address, http]) {
     for (const maxVersion of ['TLSv1.2', 'TLSv1.3'] as const) {
       const agent = new Agent({ ...texts, maxVersion, keepAlive: true, maxSockets: 1 });
@@ -56,6 +40,21 @@ t.test('a connection keeps its client certificate as it moves between the paths'
     }
   }
   t.strictSame(errorLines(server), []);
+});
+
+t.test('with TLS, the port of --http needs a credential in plain HTTP, too', async (t) => {
+  const body = 'CREATE TABLE t (v)';
+  t.match(await ask(`https://${http}/app`, { ...texts, body }), { status: 200 });
+  const headers = { 'dqlited-client': 'certificate:server' };
+  const refused = ['POST app', 'GET app/dump', 'GET api/status', 'DELETE v1/namespaces/app'];
+  for (const [method, path] of refused.map((line) => line.split(' '))) {
+    t.match(await ask(`http://${http}/${path}`, { method, headers }), { status: 401 }, path);
+  }
+  const socket = await HranaSocket.open(`ws://${http}/app`);
+  t.match(await socket.hello(), { code: 'CERTIFICATE_NEEDED' });
+  for (const path of ['livez', 'readyz', 'metrics', 'health', 'version']) {
+    t.match(await ask(`http://${http}/${path}`), { status: 200 }, path);
+  }
 });
 
 /** Sends the end of the handshake, a request and a half-close all at once. Returns the response. */
@@ -105,6 +104,7 @@ async function halfClosing(
 
 t.test(
   'a client that half-closes right after its request is answered, with or without TLS',
+  nightlyOnly,
   async (t) => {
     const http = await freePort();
     const server = await daemonFor(t, [

@@ -7,10 +7,11 @@ import { daemonFor } from '../../support/daemon.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
 
+const daemon = await daemonFor(t);
 const head = 'GET /api/status HTTP/1.1\r\nhost: localhost\r\n';
 
 t.test('the port for clients speaks HTTP, too', async (t) => {
-  const { port } = await daemonFor(t);
+  const { port } = daemon;
   const client = await SqlConnection.open(port, 'app');
   const socket = connect(port, '127.0.0.1');
   t.teardown(() => socket.destroy());
@@ -47,7 +48,6 @@ t.test('with --no-http it does not', async (t) => {
 });
 
 t.test('a client with TLS is refused by a server without a certificate', async (t) => {
-  const daemon = await daemonFor(t);
   const socket = connectTls({ port: daemon.port, host: '127.0.0.1', rejectUnauthorized: false });
   const error = await new Promise((resolve) => socket.once('error', resolve));
   t.ok(error);

@@ -7,6 +7,7 @@ import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
 import { execute, LibsqlStream, statement } from '../../support/libsql.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
 
@@ -133,7 +134,7 @@ t.test('an administrator creates, copies and drops databases', async (t) => {
   t.strictSame(errorLines(server), []);
 });
 
-t.test('work on one database never lists all of them', async (t) => {
+t.test('work on one database never lists all of them', nightlyOnly, async (t) => {
   const traced = await daemonFor(t, ['--trace', 'requests']);
   const url = `http://${traced.address}/v1/namespaces`;
   const steps = ['POST a/create', 'POST a/fork/b', 'GET b/file', 'DELETE a', 'DELETE b'];
