@@ -1,5 +1,6 @@
 // Plan: long
 
+import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -8,6 +9,7 @@ import { connect } from '../../packages/client/src/database.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { dumpHash } from '../support/dump-hash.ts';
+import { nightlyOnly } from '../support/settings.ts';
 import { steadyDaemon } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { hashOfFile, sqlite3 } from './restored.ts';
@@ -41,13 +43,25 @@ async function writtenArchive(
     },
     () => 'the archive has the last write',
   );
-  t.equal(sqlite3(file, 'PRAGMA integrity_check'), 'ok');
-  t.equal(await daemon.stop(), 0);
+  assert.equal(sqlite3(file, 'PRAGMA integrity_check'), 'ok');
+  assert.equal(await daemon.stop(), 0);
   return { to, hash, from };
 }
 
+const plain = await writtenArchive(t);
+
+t.test('a program that knows only the documents restores a database', async (t) => {
+  const { hash, to } = plain;
+  const [cluster = ''] = readdirSync(to);
+  const file = join(await temporaryDirectory(t), 'app.db');
+  const script = join(import.meta.dirname, 'restore_by_hand.py');
+  execFileSync('python3', [script, join(to, cluster), 'app', String(Date.now()), file]);
+  t.equal(hashOfFile(file), hash);
+});
+
+// This test damages the archive, so it must be the last to use it.
 t.test('the commands look at an archive, and a damaged one is refused', async (t) => {
-  const { from, to } = await writtenArchive(t);
+  const { from, to } = plain;
   const list = await dqlited(['backup', 'list', ...from, '--json']);
   const [period, ...more] = JSON.parse(list.out) as { from: string; until: string }[];
   t.equal(more.length, 0);
@@ -83,7 +97,7 @@ t.test('the commands look at an archive, and a damaged one is refused', async (t
   t.match(await dqlited(['backup', 'verify', ...from]), { code: 1, err: /is damaged/ });
 });
 
-t.test('an old state is put beside the living database', async (t) => {
+t.test('an old state is put beside the living database', nightlyOnly, async (t) => {
   const to = await temporaryDirectory(t);
   const daemon = await steadyDaemon(t, ['--backup-to', to, '--backup-interval', '100']);
   const database = await connect({ servers: [daemon.address], database: 'app' });
@@ -110,7 +124,7 @@ t.test('an old state is put beside the living database', async (t) => {
   t.match(await dqlited(['restore', '--from', to]), { code: 2, err: /name the file/ });
 });
 
-t.test('an encrypted archive needs its key', async (t) => {
+t.test('an encrypted archive needs its key', nightlyOnly, async (t) => {
   const directory = await temporaryDirectory(t);
   const [key, other] = [join(directory, 'key'), join(directory, 'other')];
   writeFileSync(key, `${'1f'.repeat(32)}\n`);
@@ -121,13 +135,4 @@ t.test('an encrypted archive needs its key', async (t) => {
   t.match(await dqlited([...verify, '--backup-key-file', other]), { code: 1, err: /another key/ });
   t.match(await dqlited([...verify, '--backup-key-file', key]), { code: 0 });
   t.match(await dqlited([...verify, '--backup-key-file', directory]), { code: 2 });
-});
-
-t.test('a program that knows only the documents restores a database', async (t) => {
-  const { hash, to } = await writtenArchive(t);
-  const [cluster = ''] = readdirSync(to);
-  const file = join(await temporaryDirectory(t), 'app.db');
-  const script = join(import.meta.dirname, 'restore_by_hand.py');
-  execFileSync('python3', [script, join(to, cluster), 'app', String(Date.now()), file]);
-  t.equal(hashOfFile(file), hash);
 });

@@ -12,7 +12,7 @@ import { SimulatedSite } from './simulated-site.ts';
 t.setTimeout(1_200_000);
 await loadHashing();
 
-const seeds = numberSetting('ROTATION_SEEDS', { short: 6, full: 6, nightly: 300 });
+const seeds = numberSetting('ROTATION_SEEDS', { short: 2, full: 2, nightly: 300 });
 const minute = 60_000;
 
 /** Returns the fingerprints of the keys that each timeline's objects are encrypted with. */

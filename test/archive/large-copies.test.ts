@@ -9,7 +9,8 @@ import { numberSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 // Set LARGE_MEGABYTES=600 to test a database that is larger than any log entry can be.
-const megabytes = numberSetting('LARGE_MEGABYTES', 24);
+// Every default exceeds the 16 MiB that a restore caches.
+const megabytes = numberSetting('LARGE_MEGABYTES', { short: 18, full: 18, nightly: 24 });
 
 t.setTimeout(120_000 + 1000 * megabytes);
 

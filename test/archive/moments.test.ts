@@ -15,8 +15,8 @@ import { directoryPlace, hashOfFile, restoredFiles, sqlite3 } from './restored.t
 t.setTimeout(240_000);
 
 const seed = testSeed;
-const moments = numberSetting('MOMENTS', { short: 15, full: 15, nightly: 100 });
-const writes = 80;
+const moments = numberSetting('MOMENTS', { short: 8, full: 8, nightly: 100 });
+const writes = numberSetting('MOMENT_WRITES', { short: 30, full: 30, nightly: 80 });
 
 /**
  * The state of the database between two writes. Restoring to any time in this interval must yield

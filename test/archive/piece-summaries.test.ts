@@ -11,6 +11,7 @@ import { restore } from '../../src/archive/restore/restore.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
+import { sampleOf } from '../support/settings.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { ErasureStore, filesIn, type Objects } from './erasure-store.ts';
@@ -66,7 +67,8 @@ t.test("a restore of one database skips the others' log", async (t) => {
     damaged.set(name, randomBytes(100));
   }
   // The archive may not reach the moments after the last write yet.
-  for (const moment of moments.slice(0, -2)) {
+  // The later ones come first, because they have pieces to skip.
+  for (const moment of sampleOf('SUMMARY_MOMENTS', moments.slice(0, -2).reverse(), 3)) {
     const { state } = await restored(plain, 'small', moment);
     t.strictSame((await restored(objects, 'small', moment)).state, state);
   }

@@ -18,6 +18,7 @@ import { bufferedText } from '../support/buffered-text.ts';
 import { dqlited } from '../support/command-line.ts';
 import { program as executable, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
+import { sampleOf } from '../support/settings.ts';
 import { withTimerWaits } from '../support/timer-waits.ts';
 
 const timeoutMs = 300;
@@ -141,7 +142,7 @@ t.test('the tables in this file name every command', async (t) => {
   t.strictSame(names.sort(), [...new Set(known)].sort());
 });
 
-for (const [behaviour, respond] of Object.entries(behaviours)) {
+for (const [behaviour, respond] of sampleOf('MISBEHAVIOURS', Object.entries(behaviours), 3)) {
   t.test(`every command fails in time with one line when a server ${behaviour}`, async (t) => {
     const server = createServer();
     const address = await listening(t, server, { port: 0, host: '127.0.0.1' });
@@ -197,12 +198,14 @@ t.test('commands fail with one line when the data directory is damaged or a file
   await mkdir(damaged);
   await writeFile(join(damaged, 'metadata1'), 'x'.repeat(100));
   await writeFile(join(damaged, '0000000000000001-0000000000000009'), 'x'.repeat(100));
+  const spawned = sampleOf('EXITING_COMMANDS', Object.keys(onDirectory), 3);
   for (const [name, argumentsFor] of Object.entries(onDirectory)) {
     for (const directory of [file, damaged, join(file, 'below'), '/proc/nope']) {
       // `check disk` does not read the files in the directory.
       if (name === 'check disk' && directory === damaged) continue;
-      // One process for each command shows that it exits. A server always needs its own.
-      const command = name === 'start' || directory === file ? dqlitedProcess : dqlited;
+      // A process shows that the command exits. A server always needs its own.
+      const isSpawned = name === 'start' || (directory === file && spawned.includes(name));
+      const command = isSpawned ? dqlitedProcess : dqlited;
       const { code, err } = await command([...name.split(' '), ...argumentsFor(directory)]);
       t.ok(code === 1 || code === 2, `${name} ${directory}: exit code ${code}`);
       t.match(err, /(^|\n)dqlited: [^\n]+\n$/, `${name} ${directory}`);

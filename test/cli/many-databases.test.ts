@@ -11,7 +11,7 @@ import { numberSetting } from '../support/settings.ts';
 
 t.setTimeout(300_000);
 
-const count = numberSetting('DATABASES', { short: 300, full: 300, nightly: 2000 });
+const count = numberSetting('DATABASES', { short: 60, full: 60, nightly: 2000 });
 const daemon = await daemonFor(t);
 
 async function create(name: string, schema: string): Promise<void> {

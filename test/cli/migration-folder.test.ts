@@ -16,6 +16,7 @@ import {
   prismaLock,
   writeFolder,
 } from '../support/migration-folders.ts';
+import { numberSetting } from '../support/settings.ts';
 
 const base = await temporaryDirectory(t);
 let count = 0;
@@ -385,8 +386,14 @@ t.test('markers and comments mean the same wherever a chunk ends', async (t) => 
 });
 
 t.test('a large file is read again when it runs, and must not have changed', async (t) => {
+  // The file must exceed the 256 KiB up to which its statements are kept in memory.
+  const lineCount = numberSetting('MIGRATION_LINES', {
+    short: 30_000,
+    full: 30_000,
+    nightly: 70_000,
+  });
   // The odd length of a line puts the end of some chunk between a CR and its LF.
-  const lines = (end: string): string => `SELECT 1;${end}`.repeat(70_000);
+  const lines = (end: string): string => `SELECT 1;${end}`.repeat(lineCount);
   const directory = writeFolder(join(base, 'large'), {
     '1.sql': `BEGIN;${lines('\r\n')}COMMIT; \n`,
   });
@@ -398,7 +405,7 @@ t.test('a large file is read again when it runs, and must not have changed', asy
       .digest('hex'),
   );
   const all = await allOf(file);
-  t.strictSame([all.length, all.at(-1)?.line], [70_000, 70_000]);
+  t.strictSame([all.length, all.at(-1)?.line], [lineCount, lineCount]);
   writeFileSync(join(directory, '1.sql'), lines('\n'));
   await t.rejects(allOf(file), /changed while the command was running/);
 });

@@ -8,6 +8,7 @@ import t from 'tap';
 import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort, startServer } from '../support/server-process.ts';
+import { nightlyOnly } from '../support/settings.ts';
 
 const root = join(import.meta.dirname, '../..');
 
@@ -108,17 +109,19 @@ t.test('both npm packages work where they are installed', async (t) => {
   t.match(stderr, /MisuseError/);
   t.notMatch(stderr, /.{1000}/, 'an uncaught error does not print a minified source line');
 
-  const sources = {
-    'import.mts': '@dqlited/client',
-    'require.cts': '@dqlited/client',
-    'program.mts': 'dqlited',
-  };
-  for (const [file, name] of Object.entries(sources))
-    await writeFile(join(project, file), typed(name));
-  await writeFile(join(project, 'globals.d.ts'), 'interface AbortSignal {}');
-  const compiler = join(root, 'node_modules/typescript/bin/tsc');
-  const options = ['--noEmit', '--strict', '--module', 'nodenext', '--skipDefaultLibCheck'];
-  const language = ['--target', 'es2023', '--lib', 'es2023,esnext.disposable'];
-  const files = [...Object.keys(sources), 'globals.d.ts'];
-  await run(project, process.execPath, compiler, ...options, ...language, ...files);
+  await t.test('their types compile', nightlyOnly, async (t) => {
+    const sources = {
+      'import.mts': '@dqlited/client',
+      'require.cts': '@dqlited/client',
+      'program.mts': 'dqlited',
+    };
+    for (const [file, name] of Object.entries(sources))
+      await writeFile(join(project, file), typed(name));
+    await writeFile(join(project, 'globals.d.ts'), 'interface AbortSignal {}');
+    const compiler = join(root, 'node_modules/typescript/bin/tsc');
+    const options = ['--noEmit', '--strict', '--module', 'nodenext', '--skipDefaultLibCheck'];
+    const language = ['--target', 'es2023', '--lib', 'es2023,esnext.disposable'];
+    const files = [...Object.keys(sources), 'globals.d.ts'];
+    await t.resolves(run(project, process.execPath, compiler, ...options, ...language, ...files));
+  });
 });

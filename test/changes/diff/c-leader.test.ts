@@ -7,6 +7,7 @@ import { decodeCommand } from '../../../src/protocol/commands.ts';
 import { NodeDisk } from '../../../src/storage/disk/node-disk.ts';
 import { scanSegment } from '../../../src/storage/log/segment-reader.ts';
 import { realDirectory } from '../../suites/conformance/disk.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { Copy, changesOf } from './copy.ts';
 import { nativeContentOf, newDatabase, schemaQueries } from './native.ts';
 
@@ -27,10 +28,12 @@ async function transactionsIn(directory) {
   return transactions.filter(({ kind }) => kind === 'frames');
 }
 
-for (const [archive, server] of [
+const logs = [
   ['head_multipage_vacuum_delete_crash', 'head_multi'],
   ['v111_defaults_1100rows_crash', 'v111_defaults'],
-]) {
+];
+
+for (const [archive, server] of sampleOf('C_LEADER_LOGS', logs, 1)) {
   t.test(`the changes in the log of ${archive} make what native SQLite reads`, async (t) => {
     const directory = await realDirectory(t);
     execFileSync('tar', ['-xzf', join(samples, `${archive}.tar.gz`), '-C', directory]);

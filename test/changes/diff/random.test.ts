@@ -9,7 +9,7 @@ import { follow, newDatabase, schemaQueries } from './native.ts';
 import { randomProgram } from './program.ts';
 
 const firstSeed = testSeed;
-const seeds = numberSetting('CHANGES_SEEDS', { short: 3, full: 3, nightly: 16 });
+const seeds = numberSetting('CHANGES_SEEDS', { short: 2, full: 2, nightly: 16 });
 
 /**
  * Simulates pages that have to be read from disk. The target buffer holds garbage until the promise
