@@ -231,7 +231,7 @@ const stateOfAll = async () => {
 const before = await stateOfAll();
 const serversPerCase = numberSetting('SERVERS_PER_CASE', { short: 1, full: 1, nightly: 2 });
 let turn = testSeed;
-const nameStride = numberSetting('NAME_STRIDE', { short: 5, full: 5, nightly: 1 });
+const nameStride = numberSetting('NAME_STRIDE', { short: 8, full: 8, nightly: 1 });
 let rotation = testSeed;
 
 /** Returns another tenant's database, and a share of the rest that changes with each call. */

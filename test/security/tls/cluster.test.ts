@@ -59,7 +59,7 @@ t.test(
   },
 );
 
-t.test('a busy main thread does not disturb Raft over TLS', async (t) => {
+t.test('a busy main thread does not disturb Raft over TLS', nightlyOnly, async (t) => {
   // Block the main thread for longer than the election timeout. Without SQL threads, a statement
   // runs on the main thread for 3 s.
   await cluster.untilRoles({ voter: 3 });
@@ -92,6 +92,8 @@ t.test('a busy main thread does not disturb Raft over TLS', async (t) => {
 });
 
 t.test('the CA changes under load, without a restart and without a failed request', async (t) => {
+  await cluster.untilRoles({ voter: 3 });
+  await cluster.untilApplied();
   const next = await TestAuthority.create(join(directory, 'next'));
   const both = [authority, next];
   const logged = async (count: number): Promise<void> => {

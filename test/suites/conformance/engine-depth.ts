@@ -1,5 +1,6 @@
 import type { Test } from 'tap';
 import { deepStatements } from '../../support/deep-statements.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { Bench, type EngineMaker, failureOf, type TestConnection } from './engine-bench.ts';
 
 /**
@@ -8,7 +9,10 @@ import { Bench, type EngineMaker, failureOf, type TestConnection } from './engin
  */
 export function depthConformance(t: Test, make: EngineMaker): void {
   t.test('a statement that is nested too deeply fails, and other connections continue', (t) => {
-    for (const { name, setUp, sql, failure } of deepStatements) {
+    const plain = deepStatements.filter(({ setUp }) => setUp === '');
+    const withSchema = deepStatements.filter(({ setUp }) => setUp !== '').toReversed();
+    const statements = [...plain, ...sampleOf('ENGINE_DEEP_SCHEMAS', withSchema, 1)];
+    for (const { name, setUp, sql, failure } of statements) {
       const bench = new Bench(make);
       const [a, b] = bench.connectAll(2) as [TestConnection, TestConnection];
       const cursor = b.prepare('SELECT a FROM t');

@@ -4,6 +4,7 @@ import { RowWriter, rowBatchBytes } from '../../../src/protocol/row-writer.ts';
 import { Writer } from '../../../src/protocol/words.ts';
 import type { SqliteConnection } from '../../../src/sql/connection.ts';
 import { EngineBroken, type Statement } from '../../../src/sql/engine.ts';
+import { numberSetting } from '../../support/settings.ts';
 import {
   Bench,
   type EngineMaker,
@@ -20,7 +21,8 @@ const declaredTypes = ['', 'INTEGER', 'REAL', 'TEXT', 'BLOB', 'DATE', 'TIMESTAMP
  */
 export function rowBatchConformance(t: Test, make: EngineMaker): void {
   t.test('packed rows and single values give the same messages', (t) => {
-    for (let seed = 1; seed <= 12; seed++) {
+    const tables = numberSetting('PACKED_TABLES', { short: 4, full: 4, nightly: 12 });
+    for (let seed = 1; seed <= tables; seed++) {
       const random = seededRandom(seed);
       const bench = new Bench(make);
       const connection = bench.connect();

@@ -6,7 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
-import { nightlyOnly } from '../../support/settings.ts';
+import { nightlyOnly, numberSetting } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 
 t.setTimeout(600_000);
@@ -21,10 +21,11 @@ const flags = ['--max-log-size', '20MiB'];
 
 const megabyte = 1_000_000;
 /**
- * At about 1 kB per row, this makes a 300 MB table. It cannot be much smaller, because the server
- * only replaces an old snapshot that is larger than 64 MiB.
+ * A row has about 1 kB. The table cannot be much smaller, because the server only replaces an old
+ * snapshot that is larger than 64 MiB.
  */
-const rows = 300_000;
+const rows = numberSetting('IDLE_MEMORY_ROWS', { short: 150_000, full: 150_000, nightly: 300_000 });
+const minFilledBytes = (250 * megabyte * rows) / 300_000;
 
 t.test('an idle server gives the memory and the disk space of deleted rows back', async (t) => {
   const directory = await temporaryDirectory(t);
@@ -34,8 +35,8 @@ t.test('an idle server gives the memory and the disk space of deleted rows back'
   await client.exec('CREATE TABLE t (id INTEGER PRIMARY KEY, filler BLOB)');
   const emptyBytes = server.residentBytes();
   await fill(client);
-  t.ok(server.residentBytes() > emptyBytes + 250 * megabyte, 'the rows are in memory');
-  t.ok(bytesIn(directory) > 250 * megabyte, 'the rows are on the disk');
+  t.ok(server.residentBytes() > emptyBytes + minFilledBytes, 'the rows are in memory');
+  t.ok(bytesIn(directory) > minFilledBytes, 'the rows are on the disk');
   await client.exec('DELETE FROM t');
   await client.exec('VACUUM');
   client.close();

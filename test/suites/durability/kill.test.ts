@@ -22,7 +22,7 @@ const flags = ['--snapshot-threshold', '64', '--snapshot-trailing', '64'];
 
 t.test(
   'every acknowledged write is stored once after kill -9',
-  { timeout: timeoutMs },
+  { ...nightlyOnly, timeout: timeoutMs },
   async (t) => {
     const report = await killLoop(await TestCluster.of(t, 1, flags), rounds, seededRandom(seed));
     t.comment(`TEST_SEED=${seed} KILL_ROUNDS=${rounds}: ${JSON.stringify(report)}`);
@@ -59,18 +59,22 @@ t.test(
   },
 );
 
-t.test('64 connections can insert at the same time without "database is locked"', async (t) => {
-  const { port } = await daemonFor(t);
-  const setUp = await SqlConnection.open(port, 'many');
-  await setUp.exec('CREATE TABLE t (writer INTEGER, n INTEGER)');
-  const opened: SqlConnection[] = [];
-  for (let i = 0; i < 64; i++) opened.push(await SqlConnection.open(port, 'many'));
-  await Promise.all(
-    opened.map(async (connection, writer) => {
-      for (let n = 0; n < inserts; n++)
-        await connection.exec('INSERT INTO t VALUES (?, ?)', [writer, n]);
-    }),
-  );
-  t.same(await setUp.query('SELECT count(*) FROM t'), [[BigInt(64 * inserts)]]);
-  for (const connection of [setUp, ...opened]) connection.close();
-});
+t.test(
+  '64 connections can insert at the same time without "database is locked"',
+  nightlyOnly,
+  async (t) => {
+    const { port } = await daemonFor(t);
+    const setUp = await SqlConnection.open(port, 'many');
+    await setUp.exec('CREATE TABLE t (writer INTEGER, n INTEGER)');
+    const opened: SqlConnection[] = [];
+    for (let i = 0; i < 64; i++) opened.push(await SqlConnection.open(port, 'many'));
+    await Promise.all(
+      opened.map(async (connection, writer) => {
+        for (let n = 0; n < inserts; n++)
+          await connection.exec('INSERT INTO t VALUES (?, ?)', [writer, n]);
+      }),
+    );
+    t.same(await setUp.query('SELECT count(*) FROM t'), [[BigInt(64 * inserts)]]);
+    for (const connection of [setUp, ...opened]) connection.close();
+  },
+);

@@ -148,6 +148,7 @@ await t.test(
 
 await t.test(
   'the lost end of the log comes from the archive, or is reported until accepted',
+  nightlyOnly,
   async (t) => {
     const { directory, port, root, start } = await single(t, []);
     const archive = ['--backup-to', join(root, 'archive'), '--backup-interval', '100ms'];
@@ -442,6 +443,7 @@ await t.test(
 
 await t.test(
   'recover finds the archive through the data directory or the environment',
+  nightlyOnly,
   async (t) => {
     const archive = join(await temporaryDirectory(t), 'archive');
     const flags = ['--backup-to', archive, '--backup-interval', '100ms'];
