@@ -68,18 +68,20 @@ t.test('a large database is there after kill -9, and C dqlite can read it, too',
     t.same(await connection.query(fingerprint), expected);
   });
 
-  await connection.exec('DELETE FROM t WHERE id > 10');
-  await connection.exec('VACUUM');
-  const rowBytes = residentSteps * 800_000;
-  await until(
-    async () => {
-      // Rewrite a tenth of the data until the server takes its next snapshot, which drops the
-      // checkpoint. The previous snapshot covered the large database, so the next is due only once
-      // the log has grown by a fraction of that size.
-      await connection.exec(`INSERT OR REPLACE INTO t VALUES (11, randomblob(${rowBytes}))`);
-      return sizeOf('checkpoint') === 0;
-    },
-    () => 'the checkpoint stays',
-  );
+  await t.test('a database that has shrunk loses its checkpoint', nightlyOnly, async () => {
+    await connection.exec('DELETE FROM t WHERE id > 10');
+    await connection.exec('VACUUM');
+    const rowBytes = residentSteps * 800_000;
+    await until(
+      async () => {
+        // Rewrite a tenth of the data until the server takes its next snapshot, which drops the
+        // checkpoint. The previous snapshot covered the large database, so the next is due only
+        // once the log has grown by a fraction of that size.
+        await connection.exec(`INSERT OR REPLACE INTO t VALUES (11, randomblob(${rowBytes}))`);
+        return sizeOf('checkpoint') === 0;
+      },
+      () => 'the checkpoint stays',
+    );
+  });
   connection.close();
 });

@@ -16,7 +16,7 @@ t.setTimeout(180_000);
 const kills = numberSetting('IMPORT_KILLS', { short: 1, full: 1, nightly: 4 });
 const seed = testSeed;
 
-const memoryMib = numberSetting('IMPORT_MEMORY_MIB', { short: 8, full: 8, nightly: 16 });
+const memoryMib = numberSetting('IMPORT_MEMORY_MIB', { short: 4, full: 4, nightly: 16 });
 /** The rows are page-sized, so the file to import is about four times as large as the memory. */
 const rows = 1000 * memoryMib;
 const flags = ['--memory', `${memoryMib}MiB`];

@@ -75,15 +75,13 @@ async function burst(t, name, run, wanted, count = clients) {
 }
 
 const insert = 'INSERT INTO uploads VALUES (?) RETURNING length(x) AS x';
-const readersOfHuge = sampleOf('BURST_HUGE_READERS', Object.keys(frontEnds), 2);
 
-for (const [name, run] of Object.entries(frontEnds)) {
+for (const [name, run] of sampleOf('BURST_FRONT_ENDS', Object.entries(frontEnds), 1)) {
   t.test(`${name}: under a memory limit, large requests and results wait their turn`, async (t) => {
     await burst(t, 'requests', () => run(insert, text), text.length);
     // Reuse the pages, or ever larger snapshots would take most of the test's time.
     await ask(url, { body: ['DELETE FROM uploads'] });
     await burst(t, 'results', () => run('SELECT x FROM large'), text);
-    if (!readersOfHuge.includes(name)) return;
     const read = () => run('SELECT x FROM huge');
     await burst(t, 'a value stored without the limit', read, 'x'.repeat(hugeBytes), 1);
   });
@@ -105,7 +103,7 @@ t.test('a transaction does not queue behind the requests that wait for its lock'
   t.same(errorLines(daemon), []);
 });
 
-t.test('results that another server forwards wait for slow clients', async (t) => {
+t.test('results that another server forwards wait for slow clients', nightlyOnly, async (t) => {
   const leader = await daemonFor(t);
   const follower = await startDaemon({
     directory: await temporaryDirectory(t),

@@ -10,6 +10,8 @@ import { filesOf, spaceOf } from './space-of-servers.ts';
 t.setTimeout(900_000);
 
 const megabytes = numberSetting('SETTLING_MEGABYTES', { short: 70, full: 70, nightly: 200 });
+/** Three updates are the fewest with which the log alone would exceed 3.5 times the data. */
+const rounds = numberSetting('SETTLING_ROUNDS', { short: 3, full: 3, nightly: 4 });
 
 /** Fills a table with rows that cannot be compressed, and rewrites it. Returns its size. */
 async function rewriteTable(cluster, rows, beforeUpdates?) {
@@ -17,7 +19,7 @@ async function rewriteTable(cluster, rows, beforeUpdates?) {
   await database.exec(`CREATE TABLE t AS SELECT 0 AS round, randomblob(4000) AS x FROM
     (WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT ${rows}) SELECT i FROM n)`);
   await beforeUpdates?.();
-  for (let round = 1; round <= 4; round++) {
+  for (let round = 1; round <= rounds; round++) {
     await database.exec(`UPDATE t SET round = ${round}, x = randomblob(4000)`);
   }
   const [{ page_count: pages }] = await database.query('PRAGMA page_count').all();
@@ -78,7 +80,7 @@ for (const [files, size, flags] of sampleOf('SETTLING_SHAPES', shapes, 1)) {
         timeoutMs: 9e5,
       });
       t.teardown(() => database.close());
-      t.same(await database.query('SELECT count(*) AS n FROM t WHERE round = 4').all(), [
+      t.same(await database.query(`SELECT count(*) AS n FROM t WHERE round = ${rounds}`).all(), [
         { n: rows },
       ]);
     },

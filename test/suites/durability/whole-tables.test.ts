@@ -14,7 +14,7 @@ const megabytes = numberSetting('WHOLE_MEGABYTES', { short: 3, full: 3, nightly:
 const seed = testSeed;
 const statements = ['import', 'UPDATE', 'CREATE INDEX', 'VACUUM'];
 // The import comes last, because large-import.test.ts interrupts one too.
-const killed = sampleOf('WHOLE_KILLED', ['UPDATE', 'VACUUM', 'CREATE INDEX', 'import'], 2);
+const killed = sampleOf('WHOLE_KILLED', ['UPDATE', 'VACUUM', 'CREATE INDEX', 'import'], 1);
 
 t.setTimeout(300_000);
 

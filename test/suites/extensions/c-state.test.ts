@@ -16,10 +16,11 @@ t.setTimeout(needsCompiler.timeout);
 const directory = await temporaryDirectory(t);
 const source = join(import.meta.dirname, 'stateful.c');
 const engine = join(directory, 'own.wasm');
+const nightlyWithCompiler = { ...needsCompiler, skip: nightlyOnly.skip || needsCompiler.skip };
 
 t.test(
   'an entry point that fails prevents the start, with its reason',
-  { ...needsCompiler, skip: nightlyOnly.skip || needsCompiler.skip },
+  nightlyWithCompiler,
   async (t) => {
     t.match(build('--with', source, '-DCREATES_TABLE', '--out', engine), { status: 0 });
     const start = ['start', '--data-dir', join(directory, 'unused'), '--address', '127.0.0.1:1'];
@@ -139,7 +140,7 @@ t.test('a server with two threads', needsCompiler, async (t) => {
 
 t.test(
   'a call that hangs or traps is named, and no state is lost silently',
-  needsCompiler,
+  nightlyWithCompiler,
   async (t) => {
     const flags = ['--engine', engine, '--sql-threads', '1', '--statement-timeout', '2s'];
     const daemon = await daemonFor(t, flags);
@@ -161,7 +162,7 @@ t.test(
 
 t.test(
   'a statement that ignores its timeout fails, and commits nothing',
-  needsCompiler,
+  nightlyWithCompiler,
   async (t) => {
     const daemon = await daemonFor(t, ['--engine', engine, '--statement-timeout', '1s']);
     const a = await sessionOn(t, daemon);

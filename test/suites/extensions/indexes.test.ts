@@ -92,21 +92,25 @@ t.test('a token for one database is enough, and reaches no other', async (t) => 
   t.match(await as('rw', 'mine', 'sql', 'mine', 'PRAGMA integrity_check'), { out: /\bok\b/ });
 });
 
-t.test('SQLite tells a missing table-valued function from a missing table', async (t) => {
-  const withView = async (name: string, query: string) =>
-    dqlited([
-      'import',
-      name,
-      await fileOf(name, `CREATE VIEW v AS ${query}`),
-      ...source.servers,
-      '--yes',
-    ]);
-  const called = await withView('called', 'SELECT * FROM /* words */ "completion" (1)');
-  t.match(called, { err: /needs the module completion/ });
-  t.match(await withView('dropped', "SELECT 'from gone(' FROM gone"), { code: 0 });
-});
+t.test(
+  'SQLite tells a missing table-valued function from a missing table',
+  nightlyOnly,
+  async (t) => {
+    const withView = async (name: string, query: string) =>
+      dqlited([
+        'import',
+        name,
+        await fileOf(name, `CREATE VIEW v AS ${query}`),
+        ...source.servers,
+        '--yes',
+      ]);
+    const called = await withView('called', 'SELECT * FROM /* words */ "completion" (1)');
+    t.match(called, { err: /needs the module completion/ });
+    t.match(await withView('dropped', "SELECT 'from gone(' FROM gone"), { code: 0 });
+  },
+);
 
-t.test('or refuses the file, and leaves nothing behind', async (t) => {
+t.test('or refuses the file, and leaves nothing behind', nightlyOnly, async (t) => {
   const cases = {
     duplicates: [
       "CREATE TABLE t (name); CREATE UNIQUE INDEX i ON t (lower(name)); INSERT INTO t VALUES ('É'), ('é')",
@@ -155,7 +159,7 @@ t.test('a replaced collation is not damage, and changes no row in the feed', asy
   );
 });
 
-t.test('a verification names what it skips, and checks the rest', async (t) => {
+t.test('a verification names what it skips, and checks the rest', nightlyOnly, async (t) => {
   await site.commits(
     'app',
     'CREATE TABLE v (a, b); CREATE INDEX folded ON v (fold(a)); CREATE INDEX plain ON v (a)',

@@ -3,12 +3,12 @@
 /** A database of native SQLite, with every kind of extension, lives through a cluster's faults. */
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import t from 'tap';
+import t, { type Test } from 'tap';
 import { connect } from '../../../packages/client/src/index.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
-import { isNightly, numberSetting, testSeed } from '../../support/settings.ts';
+import { isNightly, nightlyOnly, numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { suspend } from '../../support/suspend.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
@@ -17,9 +17,10 @@ import { ask } from '../../support/web-client.ts';
 import { application, noNative, startNative } from './native.ts';
 import { checks, insertsOf, schema, writeOf } from './workload.ts';
 
-const clients = numberSetting('MODULE_CLIENTS', { short: 4, full: 4, nightly: 8 });
+const clients = numberSetting('MODULE_CLIENTS', { short: 2, full: 2, nightly: 8 });
 const rowsPerPhase = numberSetting('MODULE_ROWS', { short: 1, full: 1, nightly: 100 });
 const options = { skip: noNative, timeout: 900_000 };
+const nightly = { ...options, ...nightlyOnly };
 t.setTimeout(options.timeout);
 
 t.test('through a failover, a lost batch and a restore', options, async (t) => {
@@ -36,12 +37,14 @@ t.test('through a failover, a lost batch and a restore', options, async (t) => {
   const firstRows = Array.from({ length: 20 }, () => insertsOf(random, ++lastId));
   for (const sql of [...schema, ...firstRows.flat()]) await onNative(original, sql);
 
-  const plain = await daemonFor(t, ['--engine', 'sqlite-wasm']);
-  t.match(await dqlited(['import', 'app', original, '-s', plain.address]), {
-    code: 1,
-    err: /start the servers with --extension FILE and --engine sqlite-full/,
+  await t.test('a server without the extensions refuses the file', nightly, async (t) => {
+    const plain = await daemonFor(t, ['--engine', 'sqlite-wasm']);
+    t.match(await dqlited(['import', 'app', original, '-s', plain.address]), {
+      code: 1,
+      err: /start the servers with --extension FILE and --engine sqlite-full/,
+    });
+    await plain.kill();
   });
-  await plain.kill();
 
   const flags = ['--engine', 'sqlite-full', '--extension', application, '--backup-to', archive];
   const cluster = await TestCluster.of(t, 3, flags);
@@ -80,7 +83,7 @@ t.test('through a failover, a lost batch and a restore', options, async (t) => {
         }
       }),
     );
-  const compare = async (database: string, when: string): Promise<void> => {
+  const compare = async (t: Test, database: string, when: string): Promise<void> => {
     for (const sql of written.splice(0)) await onNative(original, sql);
     await cluster.untilApplied();
     const dump = join(directory, `${when}.db`);
@@ -112,44 +115,51 @@ t.test('through a failover, a lost batch and a restore', options, async (t) => {
   await cluster.start(first);
   hasFailedOver = true;
   await writing;
-  await compare('app', 'failover');
+  await compare(t, 'app', 'failover');
 
-  // The leader executes writes that no follower receives, and then learns of a newer term.
-  const leader = await cluster.leader();
-  const followers = cluster.nodes.filter((node) => node !== leader);
-  const doomed = await Promise.all(
-    Array.from({ length: clients }, () => SqlConnection.open(leader.process.port, 'app', 60_000)),
-  );
-  const reserved = doomed.map(() => insertsOf(random, ++lastId));
-  await doomed[0].exec(['BEGIN', ...reserved[0]].join(';'));
-  const { commitIndex } = await cluster.status(leader);
-  for (const node of followers) suspend(node.process.processId);
-  const outcomes = await Promise.allSettled(
-    doomed.map((connection, at) => connection.exec(at === 0 ? 'COMMIT' : reserved[at][at % 4])),
-  );
-  await Promise.all(followers.map((node) => node.process.kill()));
-  for (const connection of doomed) connection.close();
-  t.notOk(
-    outcomes.some(({ status }) => status === 'fulfilled'),
-    'no write is acknowledged',
-  );
-  t.ok((await cluster.status(leader)).lastIndex > commitIndex, 'but the log has some');
-  suspend(leader.process.processId);
-  try {
-    await Promise.all(followers.map((node) => cluster.start(node)));
+  await t.test('a lost batch', nightly, async (t) => {
+    // The leader executes writes that no follower receives, and then learns of a newer term.
+    const leader = await cluster.leader();
+    const followers = cluster.nodes.filter((node) => node !== leader);
+    const doomed = await Promise.all(
+      Array.from({ length: clients }, () =>
+        SqlConnection.open(leader.process.port, 'app', 60_000),
+      ),
+    );
+    const reserved = doomed.map(() => insertsOf(random, ++lastId));
+    await doomed[0].exec(['BEGIN', ...reserved[0]].join(';'));
+    const { commitIndex } = await cluster.status(leader);
+    for (const node of followers) suspend(node.process.processId);
+    const outcomes = await Promise.allSettled(
+      doomed.map((connection, at) => connection.exec(at === 0 ? 'COMMIT' : reserved[at][at % 4])),
+    );
+    await Promise.all(followers.map((node) => node.process.kill()));
+    for (const connection of doomed) connection.close();
+    t.notOk(
+      outcomes.some(({ status }) => status === 'fulfilled'),
+      'no write is acknowledged',
+    );
+    t.ok((await cluster.status(leader)).lastIndex > commitIndex, 'but the log has some');
+    suspend(leader.process.processId);
+    try {
+      await Promise.all(followers.map((node) => cluster.start(node)));
+      await write();
+    } finally {
+      process.kill(leader.process.processId, 'SIGCONT');
+    }
+    await cluster.untilApplied();
+    await succeeding('cluster', 'transfer', String(leader.id), ...servers);
     await write();
-  } finally {
-    process.kill(leader.process.processId, 'SIGCONT');
-  }
-  await cluster.untilApplied();
-  await succeeding('cluster', 'transfer', String(leader.id), ...servers);
-  await write();
-  await compare('app', 'rollback');
+    await compare(t, 'app', 'rollback');
+  });
 
-  await succeeding('backup', 'snapshot', ...servers);
-  await succeeding('restore', '--from', archive, '--database', 'app', '--as', 'copy', ...servers);
-  handles = await connectAll('copy');
-  await write();
-  await compare('copy', 'restore');
+  await t.test('a restore', nightly, async (t) => {
+    await succeeding('backup', 'snapshot', ...servers);
+    const asCopy = ['--database', 'app', '--as', 'copy'];
+    await succeeding('restore', '--from', archive, ...asCopy, ...servers);
+    handles = await connectAll('copy');
+    await write();
+    await compare(t, 'copy', 'restore');
+  });
   t.comment(`told: ${lastId} rows in each of four tables`);
 });
