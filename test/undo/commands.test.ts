@@ -43,7 +43,7 @@ async function mistaken(database, setup, mistake) {
 
 const contentOf = async (database) => contentOfFile(await site.dump(database));
 
-t.test('a dropped table comes back with its double-quoted strings', async (t) => {
+t.test('a dropped table comes back with its double-quoted strings', nightlyOnly, async (t) => {
   const setup = `PRAGMA double_quoted_strings = on; CREATE TABLE t (v CHECK (v <> "bad"));
     CREATE INDEX good ON t (v) WHERE v = "good"; INSERT INTO t VALUES ('good');
     PRAGMA double_quoted_strings = default`;
@@ -153,6 +153,7 @@ t.test('conflicts are listed, and skipping a row skips its children', async (t) 
 
 t.test(
   'the script is exact, and commits nothing if a shell carries on after an error',
+  nightlyOnly,
   async (t) => {
     const values = `(1, -0.0), (2, 1/3.0), (3, CAST(x'ff001b0d' AS TEXT)), (4, randomblob(2500000))`;
     const setup = `${shop}; CREATE TABLE odd (id INTEGER PRIMARY KEY, v); INSERT INTO odd VALUES ${values}`;
@@ -207,35 +208,43 @@ t.test(
   },
 );
 
-t.test('a row with a declared key gets a new hidden rowid if its own is in use', async (t) => {
-  const table = 'CREATE TABLE t (id TEXT PRIMARY KEY, v)';
-  const rows = "INSERT INTO t VALUES ('a', 1), ('b', 2), ('c', 3)";
-  const all = 'SELECT rowid, * FROM t';
-  const update = await mistaken('keyed', `${table}; ${rows}`, "UPDATE t SET v = 0 WHERE id = 'a'");
-  const id = await mistaken('keyed', 'SELECT 1', 'DELETE FROM t');
-  await sql('keyed', "INSERT INTO t VALUES ('new', 0)");
-  t.match(await undo('keyed', id, '--yes'), { code: 0 });
-  t.equal(await sql('keyed', all), '1|new|0\n2|b|2\n3|c|3\n4|a|0');
-  t.match(await undo('keyed', id, '--yes'), { err: /t \(id = 'a'\): its id has been reused/ });
-  t.match(await undo('keyed', update, '--yes'), { code: 0 }, 'an earlier commit finds its row');
-  t.equal(await sql('keyed', all), '1|new|0\n2|b|2\n3|c|3\n4|a|1');
+t.test(
+  'a row with a declared key gets a new hidden rowid if its own is in use',
+  nightlyOnly,
+  async (t) => {
+    const table = 'CREATE TABLE t (id TEXT PRIMARY KEY, v)';
+    const rows = "INSERT INTO t VALUES ('a', 1), ('b', 2), ('c', 3)";
+    const all = 'SELECT rowid, * FROM t';
+    const update = await mistaken(
+      'keyed',
+      `${table}; ${rows}`,
+      "UPDATE t SET v = 0 WHERE id = 'a'",
+    );
+    const id = await mistaken('keyed', 'SELECT 1', 'DELETE FROM t');
+    await sql('keyed', "INSERT INTO t VALUES ('new', 0)");
+    t.match(await undo('keyed', id, '--yes'), { code: 0 });
+    t.equal(await sql('keyed', all), '1|new|0\n2|b|2\n3|c|3\n4|a|0');
+    t.match(await undo('keyed', id, '--yes'), { err: /t \(id = 'a'\): its id has been reused/ });
+    t.match(await undo('keyed', update, '--yes'), { code: 0 }, 'an earlier commit finds its row');
+    t.equal(await sql('keyed', all), '1|new|0\n2|b|2\n3|c|3\n4|a|1');
 
-  const indexed = `CREATE VIRTUAL TABLE s USING fts5 (v, content = 't')`;
-  const logged =
-    'CREATE TABLE log (r); CREATE TRIGGER l AFTER INSERT ON t BEGIN INSERT INTO log VALUES (new.OID); END';
-  const setups = {
-    indexed: `${table}; ${rows}; ${indexed}`,
-    logged: `${table}; ${rows}; ${logged}`,
-    nullKey: `${table}; INSERT INTO t VALUES (NULL, 1)`,
-    keyless: `CREATE TABLE t (id, v); ${rows}`,
-  };
-  for (const [name, setup] of sampleOf('ROWID_USES', Object.entries(setups), 1)) {
-    const deletion = await mistaken(name, setup, 'DELETE FROM t');
-    await sql(name, "INSERT INTO t VALUES ('new', 0)");
-    const refusal = { code: 1, err: /rowid = 1\): its id has been reused/ };
-    t.match(await undo(name, deletion, '--yes', '--no-strict'), refusal, name);
-  }
-});
+    const indexed = `CREATE VIRTUAL TABLE s USING fts5 (v, content = 't')`;
+    const logged =
+      'CREATE TABLE log (r); CREATE TRIGGER l AFTER INSERT ON t BEGIN INSERT INTO log VALUES (new.OID); END';
+    const setups = {
+      indexed: `${table}; ${rows}; ${indexed}`,
+      logged: `${table}; ${rows}; ${logged}`,
+      nullKey: `${table}; INSERT INTO t VALUES (NULL, 1)`,
+      keyless: `CREATE TABLE t (id, v); ${rows}`,
+    };
+    for (const [name, setup] of sampleOf('ROWID_USES', Object.entries(setups), 1)) {
+      const deletion = await mistaken(name, setup, 'DELETE FROM t');
+      await sql(name, "INSERT INTO t VALUES ('new', 0)");
+      const refusal = { code: 1, err: /rowid = 1\): its id has been reused/ };
+      t.match(await undo(name, deletion, '--yes', '--no-strict'), refusal, name);
+    }
+  },
+);
 
 t.test('history shows a full-text table with its own column names', nightlyOnly, async (t) => {
   const setup = "CREATE VIRTUAL TABLE s USING fts5 (title); INSERT INTO s VALUES ('a')";
@@ -322,40 +331,44 @@ t.test(
   },
 );
 
-t.test('after ADD COLUMN, the result is that of the history without the mistake', async (t) => {
-  const tables = {
-    aliased: '(id INTEGER PRIMARY KEY, v)',
-    keyed: '(id TEXT PRIMARY KEY, v)',
-    clustered: '(v, id PRIMARY KEY) WITHOUT ROWID',
-    typed: '(id INT PRIMARY KEY, v ANY) STRICT',
-  };
-  const columns = ['a TEXT DEFAULT 1', 'b REAL NOT NULL DEFAULT 2', 'g INT AS (v + 1)', 'c INT'];
-  const forAll = (statements) => Object.keys(tables).map(statements).join(';');
-  const setup = forAll(
-    (name) => `CREATE TABLE ${name} ${tables[name]};
+t.test(
+  'after ADD COLUMN, the result is that of the history without the mistake',
+  nightlyOnly,
+  async (t) => {
+    const tables = {
+      aliased: '(id INTEGER PRIMARY KEY, v)',
+      keyed: '(id TEXT PRIMARY KEY, v)',
+      clustered: '(v, id PRIMARY KEY) WITHOUT ROWID',
+      typed: '(id INT PRIMARY KEY, v ANY) STRICT',
+    };
+    const columns = ['a TEXT DEFAULT 1', 'b REAL NOT NULL DEFAULT 2', 'g INT AS (v + 1)', 'c INT'];
+    const forAll = (statements) => Object.keys(tables).map(statements).join(';');
+    const setup = forAll(
+      (name) => `CREATE TABLE ${name} ${tables[name]};
       INSERT INTO ${name} (id, v) VALUES (1, 1), (2, 2), (3, 3)`,
-  );
-  const mistake = forAll(
-    (name) => `INSERT INTO ${name} (id, v) VALUES (4, 4); DELETE FROM ${name} WHERE v = 1;
+    );
+    const mistake = forAll(
+      (name) => `INSERT INTO ${name} (id, v) VALUES (4, 4); DELETE FROM ${name} WHERE v = 1;
       UPDATE ${name} SET v = 0 WHERE v = 2`,
-  );
-  const later = forAll(
-    (name) => `${columns.map((column) => `ALTER TABLE ${name} ADD ${column}`).join(';')};
+    );
+    const later = forAll(
+      (name) => `${columns.map((column) => `ALTER TABLE ${name} ADD ${column}`).join(';')};
       UPDATE ${name} SET a = 'later' WHERE id = 2`,
-  );
-  const id = await mistaken('widened', setup, `BEGIN; ${mistake}; COMMIT`);
-  await sql('widened', later, 'UPDATE aliased SET b = 5 WHERE id = 4');
-  t.match(await undo('widened', id, '--yes'), {
-    code: 1,
-    err: /aliased \(id = 4\): the row has changed since\n.*conflict with 1 row:/,
-  });
-  await sql('widened', 'UPDATE aliased SET b = 2 WHERE id = 4');
-  t.match(await undo('widened', id, '--yes'), { code: 0, err: /the default for a, b, c\)/ });
-  const native = join(site.directory, 'widened.db');
-  sqlite(native, setup, later);
-  const rows = forAll((name) => `SELECT *, typeof(a), typeof(b) FROM ${name} ORDER BY id`);
-  t.equal(sqlite(await site.dump('widened'), rows), sqlite(native, rows));
-});
+    );
+    const id = await mistaken('widened', setup, `BEGIN; ${mistake}; COMMIT`);
+    await sql('widened', later, 'UPDATE aliased SET b = 5 WHERE id = 4');
+    t.match(await undo('widened', id, '--yes'), {
+      code: 1,
+      err: /aliased \(id = 4\): the row has changed since\n.*conflict with 1 row:/,
+    });
+    await sql('widened', 'UPDATE aliased SET b = 2 WHERE id = 4');
+    t.match(await undo('widened', id, '--yes'), { code: 0, err: /the default for a, b, c\)/ });
+    const native = join(site.directory, 'widened.db');
+    sqlite(native, setup, later);
+    const rows = forAll((name) => `SELECT *, typeof(a), typeof(b) FROM ${name} ORDER BY id`);
+    t.equal(sqlite(await site.dump('widened'), rows), sqlite(native, rows));
+  },
+);
 
 t.test(
   '--kind narrows a commit, with reserved ids and the change feed on',

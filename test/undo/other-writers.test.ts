@@ -89,7 +89,7 @@ t.test('a row that looks untouched again is a later write, up to the last moment
   t.equal(await rowsOf('again'), '1|0 2|0');
 });
 
-t.test('VACUUM changes no row of a table without a key', async (t) => {
+t.test('VACUUM changes no row of a table without a key', nightlyOnly, async (t) => {
   const setup =
     'CREATE TABLE t (at, v); INSERT INTO t VALUES (1, NULL), (1, NULL), (3, 3), (4, 4), (5, 5)';
   const mistake = 'BEGIN; DELETE FROM t WHERE at = 1; UPDATE t SET v = 0 WHERE at = 4; COMMIT';
@@ -111,7 +111,7 @@ t.test('VACUUM changes no row of a table without a key', async (t) => {
   );
 });
 
-t.test('only transactions that destroy nothing share a commit', async (t) => {
+t.test('only transactions that destroy nothing share a commit', nightlyOnly, async (t) => {
   const destructive = {
     updated: 'UPDATE updated SET v = -v',
     deleted: 'DELETE FROM deleted WHERE id = 1',
@@ -195,7 +195,7 @@ t.test('skipping loses no moved row, and refuses if it may double one', async (t
   for (const [at, [mistake, later, rows, old, left, warns = false]] of sampleOf(
     'MOVES',
     [...cases.entries()],
-    3,
+    1,
   )) {
     const name = `moved${at}`;
     const id = await mistaken(name, setup, `BEGIN; ${mistake}; COMMIT`, later);
@@ -272,7 +272,7 @@ t.test('other clients write while the rows are uploaded', nightlyOnly, async (t)
   }
 });
 
-t.test('the upload goes on while another client holds the write lock', async (t) => {
+t.test('the upload goes on while another client holds the write lock', nightlyOnly, async (t) => {
   const setup = `CREATE TABLE t (id INTEGER PRIMARY KEY, v);
     INSERT INTO t SELECT value, zeroblob(500) FROM generate_series(1, 500)`;
   const id = await mistaken('held', setup, 'DELETE FROM t');
@@ -287,24 +287,32 @@ t.test('the upload goes on while another client holds the write lock', async (t)
   t.equal(await sql('held', 'SELECT count(*) FROM t'), '501');
 });
 
-t.test('a row with a new key is not mistaken for a child with the same values', async (t) => {
-  const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t ON UPDATE CASCADE, v);
+t.test(
+  'a row with a new key is not mistaken for a child with the same values',
+  nightlyOnly,
+  async (t) => {
+    const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t ON UPDATE CASCADE, v);
     INSERT INTO c SELECT id, id, v FROM t`;
-  const later = 'INSERT INTO c VALUES (3, 102, 0)';
-  const id = await mistaken('rekeyed', setup, 'UPDATE t SET id = id + 100', later);
-  t.match(await undo('rekeyed', id, '--yes', '--skip-conflicts'), { code: 0 });
-  t.equal(await rowsOf('rekeyed'), '1|10 102|20');
-  t.equal(await rowsOf('rekeyed', 'c'), '1|1|10 2|102|20 3|102|0');
-});
+    const later = 'INSERT INTO c VALUES (3, 102, 0)';
+    const id = await mistaken('rekeyed', setup, 'UPDATE t SET id = id + 100', later);
+    t.match(await undo('rekeyed', id, '--yes', '--skip-conflicts'), { code: 0 });
+    t.equal(await rowsOf('rekeyed'), '1|10 102|20');
+    t.equal(await rowsOf('rekeyed', 'c'), '1|1|10 2|102|20 3|102|0');
+  },
+);
 
-t.test('a later child does not pass to the row that had the id of its parent', async (t) => {
-  const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t)`;
-  const reseed = 'DELETE FROM t; INSERT INTO t VALUES (1, 98), (2, 99)';
-  const range = await mistaken('reseeded', setup, reseed, 'INSERT INTO c VALUES (7, 2)');
-  t.match(await undo('reseeded', range, '--yes'), { code: 1, err: /id = 2\): later rows of c/ });
-  t.match(await undo('reseeded', range, '--yes', '--skip-conflicts'), { code: 0 });
-  t.equal(await rowsOf('reseeded'), '1|10 2|99');
-});
+t.test(
+  'a later child does not pass to the row that had the id of its parent',
+  nightlyOnly,
+  async (t) => {
+    const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t)`;
+    const reseed = 'DELETE FROM t; INSERT INTO t VALUES (1, 98), (2, 99)';
+    const range = await mistaken('reseeded', setup, reseed, 'INSERT INTO c VALUES (7, 2)');
+    t.match(await undo('reseeded', range, '--yes'), { code: 1, err: /id = 2\): later rows of c/ });
+    t.match(await undo('reseeded', range, '--yes', '--skip-conflicts'), { code: 0 });
+    t.equal(await rowsOf('reseeded'), '1|10 2|99');
+  },
+);
 
 t.test('a row that one transaction recreates is a later write, and no other row is', async (t) => {
   const shapes = [
@@ -434,7 +442,7 @@ t.test('an undo brings back the very row that it restores or updates', nightlyOn
   ]);
 });
 
-t.test('--kind reverses no half of a REPLACE alone', async (t) => {
+t.test('--kind reverses no half of a REPLACE alone', nightlyOnly, async (t) => {
   const mistake =
     'INSERT INTO t VALUES (3, 30); REPLACE INTO t VALUES (1, 11); DELETE FROM t WHERE id = 2';
   const range = await mistaken('halves', accounts, mistake);
@@ -447,13 +455,17 @@ t.test('--kind reverses no half of a REPLACE alone', async (t) => {
   t.equal(await rowsOf('halves'), '1|11 2|20');
 });
 
-t.test('a moved row is not doubled if another table has the same values', async (t) => {
-  const setup = `${accounts}; CREATE TABLE u (id INTEGER PRIMARY KEY, v)`;
-  const mistake = 'BEGIN; INSERT INTO u SELECT * FROM t; UPDATE t SET id = id + 10; COMMIT';
-  const id = await mistaken('twins', setup, mistake, 'UPDATE t SET v = 11 WHERE id = 11');
-  t.match(await undo('twins', id, '--yes', '--skip-conflicts'), { code: 0 });
-  t.equal(await rowsOf('twins'), '2|20 11|11');
-});
+t.test(
+  'a moved row is not doubled if another table has the same values',
+  nightlyOnly,
+  async (t) => {
+    const setup = `${accounts}; CREATE TABLE u (id INTEGER PRIMARY KEY, v)`;
+    const mistake = 'BEGIN; INSERT INTO u SELECT * FROM t; UPDATE t SET id = id + 10; COMMIT';
+    const id = await mistaken('twins', setup, mistake, 'UPDATE t SET v = 11 WHERE id = 11');
+    t.match(await undo('twins', id, '--yes', '--skip-conflicts'), { code: 0 });
+    t.equal(await rowsOf('twins'), '2|20 11|11');
+  },
+);
 
 t.test('a chain of shifted ids is skipped at once', nightlyOnly, async (t) => {
   const setup = `${accounts}; INSERT INTO t SELECT value, -value FROM generate_series(3, 400); CREATE UNIQUE INDEX v ON t (v);

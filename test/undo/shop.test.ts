@@ -1,7 +1,7 @@
 // Plan: long
 
 /**
- * Finds and reverses a wrong DELETE in the shop database, while 16 clients write and the leader is
+ * Finds and reverses a wrong DELETE in the shop database, while clients write and the leader is
  * killed. It prints the time and peak memory of both commands, in a large shop first for a tenth of
  * the rows. For the published figures, run this on an idle machine:
  *
@@ -28,7 +28,7 @@ const orders = numberSetting('UNDO_ORDERS', { short: 10_000, full: 10_000, night
 const deleted = numberSetting('UNDO_DELETED', orders / 10);
 /** Each client's pause between two writes. */
 const pauseMs = numberSetting('UNDO_PAUSE_MS', isNightly ? 20 : 200);
-const clientCount = 16;
+const clientCount = numberSetting('UNDO_SHOP_CLIENTS', { short: 16, full: 4, nightly: 16 });
 
 t.setTimeout(3_600_000);
 

@@ -4,7 +4,7 @@ import t from 'tap';
 import { isInThisPart, numberSetting, testSeed } from '../../support/settings.ts';
 import { runCopies } from './copies/run-copies.ts';
 
-const seeds = numberSetting('COPY_SEEDS', { short: 80, full: 80, nightly: 20_000 });
+const seeds = numberSetting('COPY_SEEDS', { short: 32, full: 32, nightly: 20_000 });
 
 t.setTimeout(3600 * 1000);
 

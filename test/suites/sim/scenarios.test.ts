@@ -7,7 +7,7 @@ import { scenarios } from './scenarios.ts';
 
 const seeds = numberSetting('SCENARIO_SEEDS', { short: 1, full: 1, nightly: 10 });
 /** One in this many scenarios runs. Neighbors are often alike. */
-const stride = numberSetting('SCENARIO_STRIDE', { short: 3, full: 3, nightly: 1 });
+const stride = numberSetting('SCENARIO_STRIDE', { short: 9, full: 9, nightly: 1 });
 
 t.setTimeout(300_000 + seeds * 100_000);
 

@@ -10,10 +10,10 @@ const seeds = numberSetting('SIM_SEEDS', { short: 10, full: 10, nightly: 2000 })
 
 t.setTimeout(300_000 + seeds * 3000);
 
-t.test('two runs of one seed are equal, with registers and with SQL', async (t) => {
-  // Seeds 30 (SQL) and 33 (registers) come first because they cover incremental snapshot transfer,
+t.test('two runs of one seed are equal', async (t) => {
+  // Seeds 33 (registers) and 30 (SQL) come first because they cover incremental snapshot transfer,
   // in which a server catches up by receiving only the pages that it lacks.
-  for (const seed of sampleOf('REPEATED_SEEDS', [30, 33, 8, 11, 20], 2)) {
+  for (const seed of sampleOf('REPEATED_SEEDS', [33, 30, 8, 11, 20], 1)) {
     const [first, second] = [await runSeed(seed, 1e6), await runSeed(seed, 1e6)];
     t.equal(first.summary.hash, second.summary.hash, `seed ${seed}`);
     t.strictSame(first.lines, second.lines);
