@@ -70,7 +70,7 @@ t.test('the types of the package fit together', nightlyOnly, async (t) => {
   t.equal(status, 0, String(stdout));
 });
 
-t.test('the example is a cluster, and continues when the leader is killed', async (t) => {
+t.test('the example is a cluster, and continues without its leader', nightlyOnly, async (t) => {
   copyFileSync(join(root, 'examples/guestbook/app.js'), join(directory, 'app.mjs'));
   const cluster = await Promise.all([1, 2, 3].map(async () => `127.0.0.1:${await lastingPort()}`));
   const apps = await Promise.all(

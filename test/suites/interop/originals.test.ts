@@ -10,10 +10,10 @@ import {
   addedTableFunctionNames,
 } from '../../../src/sql-extensions/functions/added-functions.ts';
 import { program, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
-import { numberSetting, testSeed, textSetting } from '../../support/settings.ts';
+import { nightlyOnly, numberSetting, testSeed, textSetting } from '../../support/settings.ts';
 import { alterColumnFamilies } from './originals/alter-column.ts';
 import { differences, exampleSetup } from './originals/differences.ts';
-import { noOriginals, type Outcome, originals, serverAt } from './originals/engines.ts';
+import { isCompared, noOriginals, type Outcome, originals, serverAt } from './originals/engines.ts';
 import { scalarFamilies } from './originals/scalars.ts';
 import { Script, type Statement } from './originals/script.ts';
 import { tableFamilies } from './originals/tables.ts';
@@ -65,7 +65,8 @@ t.test('every added function has a generator', async (t) => {
 });
 
 for (const [name, { original, tolerance, write }] of Object.entries(families)) {
-  t.test(`${name}: generated statements agree with ${original}`, options, async (t) => {
+  const when = isCompared(original) ? options : { ...options, ...nightlyOnly };
+  t.test(`${name}: generated statements agree with ${original}`, when, async (t) => {
     const scripts: Statement[][] = [];
     let count = 0;
     while (count < perFamily) {
@@ -116,6 +117,7 @@ t.test('each listed difference has the results that it shows', options, async (t
     ];
     for (const [i, outcomes] of (await server(rows.map(scriptOf))).entries())
       t.equal(resultOf(outcomes), rows[i].ours, `${rows[i].name}: dqlited`, { outcomes });
+    if (!isCompared(original)) continue;
     const defined = rows.filter(({ theirs }) => theirs !== undefined);
     for (const [i, outcomes] of (await engine(defined.map(scriptOf))).entries())
       t.equal(resultOf(outcomes), defined[i].theirs, `${defined[i].name}: ${original}`, {

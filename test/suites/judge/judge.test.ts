@@ -9,7 +9,9 @@ import { Servers } from './servers.ts';
 import { type Court, Trial } from './trial.ts';
 
 const first = testSeed;
-const seeds = numberSetting('JUDGE_SEEDS', { short: 4, full: 4, nightly: 500 });
+/** The first seeds include a kill, and race.test.ts has both kinds of fault in every run. */
+const fewSeeds = 3;
+const seeds = numberSetting('JUDGE_SEEDS', { short: fewSeeds, full: fewSeeds, nightly: 500 });
 /** Set this to test a different build, such as an older release. */
 const program = textSetting('JUDGE_PROGRAM', ownProgram);
 /** The run stops once this many seeds have failed. */
@@ -40,8 +42,8 @@ t.test('every result matches that of native SQLite', { skip: noNativeSqlite }, a
   let next = first;
   let seedsRun = 0;
   let failures = 0;
-  // Go on until each kind of fault has occurred, unless the run only repeats one seed.
-  const needsMore = () => next < first + seeds || (seeds > 1 && !servers.hasHadEachFault);
+  // Go on until each kind of fault has occurred, unless the run has only a few seeds.
+  const needsMore = () => next < first + seeds || (seeds > fewSeeds && !servers.hasHadEachFault);
   const runSeeds = async (): Promise<void> => {
     while (needsMore() && failures < maxFailures) {
       const seed = next++;

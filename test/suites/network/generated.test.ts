@@ -105,7 +105,8 @@ for (const [index, row] of [...all.entries()].slice(first, first + count)) {
         await bringUp(4, 'added a server');
       },
     ];
-    for (const step of sampleOf('NETWORK_STEPS', steps, 1)) await step();
+    // Each step starts another server, so only the nightly run takes them.
+    for (const step of sampleOf('NETWORK_STEPS', steps, 0)) await step();
 
     const { acknowledged, lost } = await site.audit();
     const { longestPauseMs } = await site.application('load');

@@ -6,7 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
 import { freshForMs } from '../../../src/wire/dialing/resolver.ts';
-import { nightlyOnly, numberSetting, testSeed } from '../../support/settings.ts';
+import { nightlyOnly, numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { enterPrivateNetwork } from './private-network.ts';
 import { TwoClusters } from './two-clusters.ts';
@@ -23,12 +23,13 @@ t.test('two clusters that share a CA', needsRoot, async (t) => {
   const site = await TwoClusters.start(t, writeHosts);
   const { production, staging } = site;
   const writers = await startWriters(t, site);
-  const acknowledged = Object.fromEntries(Object.keys(writers).map((kind) => [kind, 0]));
+  const sample = sampleOf('ADDRESS_WRITERS', Object.keys(writers), 5);
+  const acknowledged = Object.fromEntries(sample.map((kind) => [kind, 0]));
   const pending = new Map<string, Promise<unknown>>();
   const errors = new Map<string, string>();
 
   /** Lets each writer make an attempt, unless its previous one is still running. */
-  const write = async (kinds = Object.keys(writers), timeoutMs = attemptMs) => {
+  const write = async (kinds = sample, timeoutMs = attemptMs) => {
     const attempts = kinds
       .filter((kind) => !pending.has(kind))
       .map((kind) => {
@@ -49,7 +50,7 @@ t.test('two clusters that share a CA', needsRoot, async (t) => {
     for (const one of production) one.isNamed = true;
     site.publish();
     const before = { ...acknowledged };
-    const stuck = () => Object.keys(writers).filter((kind) => acknowledged[kind] === before[kind]);
+    const stuck = () => sample.filter((kind) => acknowledged[kind] === before[kind]);
     await until(
       async () => {
         await write(stuck(), 5000);

@@ -45,9 +45,13 @@ export async function startWriters(t: Test, site: TwoClusters): Promise<Record<s
 
   const run = ['run', ...flags, '--map', 'own.db=run', '--', 'python3', '-c', pythonLoop];
   const cwd = await temporaryDirectory(t);
-  const child = spawn(...outside(command, run), { cwd, stdio: ['pipe', 'pipe', 'ignore'] });
-  t.teardown(() => child.kill() && once(child, 'exit'));
-  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+  // Python starts on first use, because a sample of the writers may leave it out.
+  const startPython = () => {
+    const child = spawn(...outside(command, run), { cwd, stdio: ['pipe', 'pipe', 'ignore'] });
+    t.teardown(() => child.kill() && once(child, 'exit'));
+    return { child, lines: createInterface(child.stdout)[Symbol.asyncIterator]() };
+  };
+  let python: ReturnType<typeof startPython> | undefined;
 
   // A new database needs a new connection from a follower to its leader.
   let made = 0;
@@ -70,6 +74,7 @@ export async function startWriters(t: Test, site: TwoClusters): Promise<Record<s
       const client = await open('connect', names, timeoutMs);
       await client.exec(sql).finally(() => client.close());
     },
+    forwarded: inTurn((one, timeoutMs) => post(one, `forwarded${made++}`, sql, timeoutMs)),
     command: async (timeoutMs) => {
       const { code, err } = await dqlited([
         'sql',
@@ -82,11 +87,11 @@ export async function startWriters(t: Test, site: TwoClusters): Promise<Record<s
       if (code !== 0) throw new Error(err);
     },
     run: async () => {
-      child.stdin.write(`${sql}\n`);
-      const { value } = await lines.next();
+      python ??= startPython();
+      python.child.stdin.write(`${sql}\n`);
+      const { value } = await python.lines.next();
       if (value !== 'done') throw new Error(value);
     },
-    forwarded: inTurn((one, timeoutMs) => post(one, `forwarded${made++}`, sql, timeoutMs)),
     operation: inTurn((one, timeoutMs) =>
       post(one, `v1/namespaces/operation${made++}/create`, {}, timeoutMs),
     ),

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { execute, LibsqlStream } from '../../../support/libsql.ts';
 import { outside } from '../../../support/outside.ts';
+import { isNightly } from '../../../support/settings.ts';
 import { condaPrograms, nodePackages, pythonProgram, type Tool } from '../tools.ts';
 
 /** The first column of each row, as text, or the error. */
@@ -11,11 +12,15 @@ export type Outcome = readonly string[] | { readonly error: string };
 /** Runs each script in an empty database. A statement must fit on one line. */
 export type Engine = (scripts: readonly (readonly string[])[]) => Promise<Outcome[][]>;
 
+/** Only the nightly run installs libSQL and sqlean. */
+export const isCompared = (original: string): boolean => isNightly || original === 'SQLite';
+const unused: Tool = { command: '', args: [] };
+
 const tools = {
-  libsql: nodePackages(import.meta.dirname),
+  libsql: isCompared('libSQL') ? nodePackages(import.meta.dirname) : unused,
   // The system's shell is years older than the servers' SQLite.
   shell: condaPrograms('sqlite=3.53.4'),
-  sqlean: pythonProgram('sqlean'),
+  sqlean: isCompared('sqlean') ? pythonProgram('sqlean') : unused,
 };
 
 /** The reason to skip the comparisons, or false if they can run. */
