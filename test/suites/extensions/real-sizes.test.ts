@@ -1,8 +1,8 @@
 // Plan: long, downloads
 
 /**
- * Embeddings, full-text search and a C extension at the sizes of real applications. Three servers
- * must agree with native SQLite through a failover and a restore.
+ * Embeddings, full-text search and a C extension at the sizes of real applications. The servers
+ * must agree with native SQLite through a kill of the leader and a restore.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
@@ -22,6 +22,7 @@ import { sessionOn } from './sessions.ts';
 const vectors = numberSetting('REAL_VECTORS', 50_000);
 const texts = numberSetting('REAL_TEXTS', 100_000);
 const turns = numberSetting('REAL_C_TURNS', { short: 40, full: 40, nightly: 4000 });
+const serverCount = numberSetting('REAL_SERVERS', { short: 1, full: 1, nightly: 3 });
 const timeout = 14_400_000;
 t.setTimeout(timeout);
 
@@ -46,7 +47,7 @@ async function throughFaults(
 ): Promise<void> {
   const archive = await temporaryDirectory(t);
   const flags = ['--engine', engine, '--backup-to', archive, '--statement-timeout', '0'];
-  const cluster = await TestCluster.of(t, 3, flags);
+  const cluster = await TestCluster.of(t, serverCount, flags);
   const servers = ['--servers', cluster.addresses.join(), '--timeout', '1h'];
   const first = await cluster.leader();
   await write(first.process, 0);

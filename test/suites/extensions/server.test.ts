@@ -53,7 +53,7 @@ t.test('a module that cannot load stops the start, with its file and line', asyn
   };
   const start = ['start', '--data-dir', join(directory, 'unused'), '--address', '127.0.0.1:1'];
   for (const [name, [code]] of Object.entries(cases)) await moduleWith(name, code);
-  for (const [name, [, err]] of sampleOf('UNLOADABLE_MODULES', Object.entries(cases), 2)) {
+  for (const [name, [, err]] of sampleOf('UNLOADABLE_MODULES', Object.entries(cases), 1)) {
     const ending = await builtDqlited([...start, '--extension', join(directory, name)]);
     t.match(ending, { code: 2, err }, name);
   }
@@ -119,7 +119,7 @@ t.test('an index on a replaced function does not count as corruption', nightlyOn
   });
 });
 
-t.test('slow code can be interrupted', async (t) => {
+t.test('slow code can be interrupted', nightlyOnly, async (t) => {
   const daemon = await daemonFor(t, [...both, '--statement-timeout', '3s']);
   const open = () => SqlConnection.open(daemon.port, 'app');
   const [a, b] = [await open(), await open()];
@@ -135,7 +135,7 @@ t.test('slow code can be interrupted', async (t) => {
   t.strictSame(errorLines(daemon), []);
 });
 
-t.test('status lists the extensions, and reports members that differ', async (t) => {
+t.test('status lists the extensions, and reports members that differ', nightlyOnly, async (t) => {
   const cluster = await TestCluster.empty(t);
   const first = await cluster.add(1, both);
   const second = await startDaemon({

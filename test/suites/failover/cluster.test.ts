@@ -103,7 +103,7 @@ t.test('a cluster of three', async (t) => {
     t.strictSame(await load.check(), allWell);
   });
 
-  await t.test('a rolling restart fails no request and changes no role', async (t) => {
+  await t.test('a rolling restart fails no request and changes no role', nightlyOnly, async (t) => {
     const load = await Load.start(cluster.addresses, 4, 'rolling');
     t.teardown(() => load.close());
     const from = performance.now();
@@ -150,7 +150,7 @@ t.test('a cluster of three', async (t) => {
     await identical(cluster);
   });
 
-  await t.test('a leader that is removed or demoted fails no request', async (t) => {
+  await t.test('a leader that is removed or demoted fails no request', nightlyOnly, async (t) => {
     const load = await Load.start(cluster.addresses, 4, 'deposed');
     t.teardown(() => load.close());
     const servers = ['--servers', cluster.addresses.join()];

@@ -5,7 +5,7 @@ import { allWell } from '../../support/acknowledgements.ts';
 import { daemonCommand, daemonFor } from '../../support/daemon.ts';
 import { GoLoad, goLoadMissing } from '../../support/go-load.ts';
 import { loseMajority } from '../../support/lose-majority.ts';
-import { numberSetting, sampleOf } from '../../support/settings.ts';
+import { nightlyOnly, numberSetting, sampleOf } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -15,6 +15,7 @@ const clients = numberSetting('GO_CLIENTS', { short: 2, full: 2, nightly: 8 });
 /** Enough writes that the clients use each way to write after a fault. */
 const writes = 16;
 const options = { skip: goLoadMissing ?? false, timeout: 300_000 + rounds * 60_000 };
+const nightly = { ...options, skip: nightlyOnly.skip || options.skip };
 t.setTimeout(2 * options.timeout);
 
 const inDoubt = /may have been executed/;
@@ -91,14 +92,15 @@ async function checkFault(t: Test, cluster: TestCluster, name: string): Promise<
   }
 }
 
-// The routes take the faults in opposite orders, so that their samples together include every fault.
+// The routes take the faults in opposite orders, so that a fault has different predecessors.
 const routes = {
   'to the leader': Object.keys(faults),
   'through relays': Object.keys(faults).reverse(),
 };
 
 for (const [route, names] of Object.entries(routes)) {
-  t.test(`go-dqlite neither loses nor repeats a write ${route}`, options, async (t) => {
+  const routeOptions = route === 'through relays' ? nightly : options;
+  t.test(`go-dqlite neither loses nor repeats a write ${route}`, routeOptions, async (t) => {
     const cluster = await TestCluster.empty(t);
     if (route === 'through relays') {
       // Each server names itself as the leader.
@@ -114,7 +116,7 @@ for (const [route, names] of Object.entries(routes)) {
   });
 }
 
-t.test('ROLLBACK on a sql.Conn succeeds after a failed COMMIT', options, async (t) => {
+t.test('ROLLBACK on a sql.Conn succeeds after a failed COMMIT', nightly, async (t) => {
   const { address } = await daemonFor(t);
   for (const version of [1, 3]) {
     const settings = { clients: 0, style: 'mixed', table: `go${version}`, version };

@@ -17,7 +17,7 @@ import { until } from '../../support/until.ts';
 const rounds = numberSetting('LARGE_ROUNDS', { short: 1, full: 1, nightly: 3 });
 const seed = testSeed;
 /** The nightly size exceeds the 16 MiB that a leader sends a follower without an acknowledgement. */
-const megabytes = numberSetting('LARGE_MEGABYTES', { short: 6, full: 6, nightly: 24 });
+const megabytes = numberSetting('LARGE_MEGABYTES', { short: 4, full: 4, nightly: 24 });
 
 t.setTimeout(180_000 + rounds * (10_000 + 100 * megabytes));
 

@@ -195,7 +195,7 @@ t.test(
   },
 );
 
-t.test('the server stops although a client does not read its result', async (t) => {
+t.test('the server stops although a client does not read its result', nightlyOnly, async (t) => {
   const daemon = await daemonFor(t, ['--stop-timeout', '500']);
   const reader = await SqlConnection.open(daemon.port, 'stalled');
   reader.wire.socket.pause();

@@ -21,7 +21,7 @@ function session(name: string, sql: readonly string[], response: string | RegExp
 /** Statements that would overflow the stack. */
 const deep: readonly HostileInput[] = [
   ...deepStatements.filter(({ setUp }) => setUp === ''),
-  ...sampleOf('DEEP_SCHEMAS', deepStatements.filter(({ setUp }) => setUp !== '').toReversed(), 1),
+  ...sampleOf('DEEP_SCHEMAS', deepStatements.filter(({ setUp }) => setUp !== '').toReversed(), 0),
 ].map(({ name, setUp, sql, failure }) =>
   session(
     name,
@@ -92,7 +92,7 @@ const refused: readonly HostileInput[] = [
   "ATTACH 'file::memory:?cache=shared' AS m",
 ].map((sql) => session(sql, [sql], denied));
 
-const harmless: readonly HostileInput[] = [
+const harmlessSql = [
   'PRAGMA journal_mode=DELETE',
   'PRAGMA journal_mode=OFF',
   'PRAGMA main.JOURNAL_MODE=memory',
@@ -140,15 +140,9 @@ const harmless: readonly HostileInput[] = [
   'SELECT abs(-9223372036854775808)',
   'SELECT ?40000',
   'SELECT ?99999999',
-  ...sampleOf(
-    'HUGE_VALUES',
-    [
-      'SELECT zeroblob(900000000)',
-      'SELECT randomblob(300000000) || randomblob(300000000)',
-      "SELECT printf('%.*c', 400000000, 'x')",
-    ],
-    1,
-  ),
+  'SELECT zeroblob(900000000)',
+  'SELECT randomblob(300000000) || randomblob(300000000)',
+  "SELECT printf('%.*c', 400000000, 'x')",
   "SELECT 'a' LIKE '%' || replace(hex(zeroblob(24000)), '0', '%a')",
   `SELECT ${'('.repeat(5000)}1${')'.repeat(5000)}`,
   `SELECT ${'-'.repeat(20000)} 1`,
@@ -163,7 +157,9 @@ const harmless: readonly HostileInput[] = [
   'CREATE TEMP TABLE t AS SELECT 1',
   'EXPLAIN SELECT 1',
   'DETACH main',
-].map((sql) => ({
+];
+
+const harmless: readonly HostileInput[] = sampleOf('HARMLESS_SQL', harmlessSql, 20).map((sql) => ({
   ...session(
     sql.length > 60 ? `${sql.slice(0, 60)}...` : sql,
     [sql, `?${sql}`, '?SELECT 1 AS one'],

@@ -15,7 +15,7 @@ import { promisify } from 'node:util';
 import t from 'tap';
 import { connectCluster } from '../../../packages/client/src/index.ts';
 import { outside } from '../../support/outside.ts';
-import { numberSetting, sampleOf } from '../../support/settings.ts';
+import { nightlyOnly, numberSetting, sampleOf } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { goProgram, nodePackages } from './tools.ts';
 
@@ -26,7 +26,8 @@ const limit = 3;
 const rounds = numberSetting('LIMIT_ROUNDS', { short: 2, full: 2, nightly: 100 });
 
 const at = (path: string) => join(import.meta.dirname, path);
-const go = goProgram(at('go/limits'));
+// The Go program costs more to build than to run, so only the nightly run has it.
+const go = nightlyOnly.skip ? { missing: nightlyOnly.skip } : goProgram(at('go/limits'));
 const packages = nodePackages(at('http'));
 const node = [packages, process.execPath, at('http/limits.mjs'), packages.command];
 const drivers = {
@@ -46,8 +47,9 @@ const leader = await servers.leader();
 const follower = servers.nodes.find((one) => one !== leader);
 
 let databases = 0;
-for (const [i, [name, [tool, command, ...args]]] of Object.entries(drivers).entries()) {
-  // The order varies, so that a sample has both HTTP and a WebSocket in each role.
+const limited = sampleOf('LIMITED_DRIVERS', Object.entries(drivers), 2);
+for (const [i, [name, [tool, command, ...args]]] of limited.entries()) {
+  // The order varies, so that a sample includes both roles.
   const roles = Object.entries(i % 3 === 1 ? { leader, follower } : { follower, leader });
   for (const [role, { address }] of sampleOf('LIMIT_ROLES', roles, 1)) {
     const options = { skip: tool.missing ?? false };

@@ -17,8 +17,9 @@ import { pythonProgram } from './tools.ts';
 t.setTimeout(900_000);
 
 const workers = numberSetting('DJANGO_WORKERS', { short: 1, full: 1, nightly: 2 });
+const instances = numberSetting('DJANGO_INSTANCES', { short: 1, full: 1, nightly: 2 });
 
-t.test('two instances of the Django example survive the loss of the leader', async (t) => {
+t.test('each instance of the Django example survives the loss of the leader', async (t) => {
   const python = required(pythonProgram('own-sqlite'));
   const cluster = await TestCluster.of(t, 3);
   const run = ['run', '-s', cluster.addresses.join(), '--map', 'db.sqlite3=tickets', '--', python];
@@ -47,13 +48,15 @@ t.test('two instances of the Django example survive the loss of the leader', asy
     await until(responses, () => `${url} answers`);
     return url;
   };
-  const urls = [await startInstance(), await startInstance()];
+  const urls: string[] = [];
+  while (urls.length < instances) urls.push(await startInstance());
 
   const token = 'x'.repeat(32);
   const headers = { cookie: `csrftoken=${token}`, 'x-csrftoken': token };
   const takeNumbers = () =>
     Array.from({ length: 20 }, async (_, n) => {
-      const response = await fetch(urls[n % 2], { method: 'POST', headers, redirect: 'manual' });
+      const url = urls[n % instances];
+      const response = await fetch(url, { method: 'POST', headers, redirect: 'manual' });
       return response.status;
     });
   const statuses = await Promise.all(takeNumbers());

@@ -24,7 +24,10 @@ t.setTimeout(900_000);
 
 const at = (path) => join(import.meta.dirname, path);
 const go = goProgram(at('go/transactions'));
-const [python, pythonLibsql] = [pythonProgram(), pythonProgram('libsql')];
+// The Python drivers cost more to install than to test, so only the nightly run has them.
+const [python, pythonLibsql] = ['python', 'libsql'].map((name) =>
+  nightlyOnly.skip ? { missing: nightlyOnly.skip } : pythonProgram(name),
+);
 const packages = nodePackages(at('http'));
 const node = (scheme) => [
   process.execPath,
@@ -89,7 +92,8 @@ function start(t, command, args) {
 }
 
 let databases = 0;
-for (const [name, [tool, command, ...args]] of Object.entries(drivers)) {
+const aborted = sampleOf('ABORTED_DRIVERS', Object.entries(drivers), 3);
+for (const [name, [tool, command, ...args]] of aborted) {
   t.test(`${name} never stores half a transaction`, { skip: tool.missing ?? false }, async (t) => {
     const database = `app${databases++}`;
     const other = await SqlConnection.open(daemon.port, database);
