@@ -85,7 +85,8 @@ function fileWith(directory, name, sql) {
 
 t.test('a double-quoted name is a name in every front end, on every server', async (t) => {
   await csv(leader, 'app', users);
-  for (const server of [leader, follower]) {
+  await cluster.untilApplied();
+  for (const server of sampleOf('QUOTING_SERVERS', [follower, leader], 1)) {
     for (const sql of [
       typo,
       slowTypo,
@@ -134,7 +135,7 @@ t.test("C dqlite's drivers keep its rule, and share no compiled statement", asyn
   }
 });
 
-t.test('the setting overrides both rules, also for compiled statements', async (t) => {
+t.test('the setting overrides both rules, also for compiled statements', nightlyOnly, async (t) => {
   await csv(leader, 'set', users);
   const send = await driver(t, leader, 'set');
   const database = await connect(`dqlite://${leader.address}/set`);
@@ -158,23 +159,27 @@ t.test('the setting overrides both rules, also for compiled statements', async (
   t.match(await send(request.exec(0)), unknown);
 });
 
-t.test('a pragma overrides the rule for its connection, on every thread', async (t) => {
-  for (const server of [leader, follower]) {
-    const stream = new LibsqlStream(`http://${server.address}/app`);
-    const rule = async () =>
-      (await stream.execute('PRAGMA double_quoted_strings')).rows[0][0].value;
-    t.equal(await rule(), 'off');
-    await stream.execute('PRAGMA double_quoted_strings = on');
-    t.equal(await rule(), 'on');
-    for (const sql of [typo, slowTypo]) {
-      t.match(await stream.execute(sql), { rows: [[{ value: 'emial' }]] });
-      t.match(await csv(server, 'app', sql), unknown);
+t.test(
+  'a pragma overrides the rule for its connection, on every thread',
+  nightlyOnly,
+  async (t) => {
+    for (const server of [leader, follower]) {
+      const stream = new LibsqlStream(`http://${server.address}/app`);
+      const rule = async () =>
+        (await stream.execute('PRAGMA double_quoted_strings')).rows[0][0].value;
+      t.equal(await rule(), 'off');
+      await stream.execute('PRAGMA double_quoted_strings = on');
+      t.equal(await rule(), 'on');
+      for (const sql of [typo, slowTypo]) {
+        t.match(await stream.execute(sql), { rows: [[{ value: 'emial' }]] });
+        t.match(await csv(server, 'app', sql), unknown);
+      }
+      await stream.execute('PRAGMA double_quoted_strings = default');
+      for (const sql of [typo, slowTypo]) t.match(await stream.execute(sql), { message: unknown });
+      await stream.send({ type: 'close' });
     }
-    await stream.execute('PRAGMA double_quoted_strings = default');
-    for (const sql of [typo, slowTypo]) t.match(await stream.execute(sql), { message: unknown });
-    await stream.send({ type: 'close' });
-  }
-});
+  },
+);
 
 t.test(
   '--no-double-quoted-strings applies to every driver, and imported views work',
@@ -244,7 +249,7 @@ t.test('a copy and an unchecked import keep their views, and relax nothing', asy
   t.equal(await csv(follower, 'copy', 'SELECT * FROM todo'), 'id\n1\n');
 });
 
-t.test('a damaged schema does not end the server that checks it', async (t) => {
+t.test('a damaged schema does not end the server that checks it', nightlyOnly, async (t) => {
   const server = await daemonFor(t);
   const path = fileWith(await temporaryDirectory(t), 'damaged', withView);
   const sound = readFileSync(path);
@@ -260,21 +265,25 @@ t.test('a damaged schema does not end the server that checks it', async (t) => {
   }
 });
 
-t.test('tables and indexes with such strings can be vacuumed and altered', async (t) => {
-  await run(leader, 'import', 'altered', fileWith(await temporaryDirectory(t), 'old', checked));
-  for (const sql of [
-    'VACUUM',
-    'ALTER TABLE tasks RENAME TO jobs',
-    'ALTER TABLE jobs ADD COLUMN more CHECK (more <> 0)',
-    'ALTER TABLE jobs ALTER COLUMN more TO more TEXT',
-    'BEGIN; ALTER TABLE jobs DROP COLUMN spare; COMMIT',
-  ]) {
-    t.match(await run(leader, 'sql', 'altered', sql), { code: 0 }, sql);
-  }
-  t.match(await csv(leader, 'altered', 'VACUUM; CREATE INDEX i ON jobs ("emial")'), unknown);
-});
+t.test(
+  'tables and indexes with such strings can be vacuumed and altered',
+  nightlyOnly,
+  async (t) => {
+    await run(leader, 'import', 'altered', fileWith(await temporaryDirectory(t), 'old', checked));
+    for (const sql of [
+      'VACUUM',
+      'ALTER TABLE tasks RENAME TO jobs',
+      'ALTER TABLE jobs ADD COLUMN more CHECK (more <> 0)',
+      'ALTER TABLE jobs ALTER COLUMN more TO more TEXT',
+      'BEGIN; ALTER TABLE jobs DROP COLUMN spare; COMMIT',
+    ]) {
+      t.match(await run(leader, 'sql', 'altered', sql), { code: 0 }, sql);
+    }
+    t.match(await csv(leader, 'altered', 'VACUUM; CREATE INDEX i ON jobs ("emial")'), unknown);
+  },
+);
 
-t.test('a dump reloads into a database that allows no such strings', async (t) => {
+t.test('a dump reloads into a database that allows no such strings', nightlyOnly, async (t) => {
   const directory = await temporaryDirectory(t);
   await run(leader, 'import', 'tables', fileWith(directory, 'tables', checked));
   await run(leader, 'import', 'trigger', fileWith(directory, 'old', withTrigger), '--skip-check');
@@ -299,7 +308,7 @@ t.test('a dump reloads into a database that allows no such strings', async (t) =
   }
 });
 
-t.test('a typo in a new view never turns the setting on', async (t) => {
+t.test('a typo in a new view never turns the setting on', nightlyOnly, async (t) => {
   const fresh = await TestCluster.of(t, 1);
   const [node] = fresh.nodes;
   await csv(node, 'app', `${users}; CREATE VIEW emails AS ${typo}`);

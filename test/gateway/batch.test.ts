@@ -18,7 +18,7 @@ import type { Value } from '../../src/protocol/values.ts';
 import { Writer } from '../../src/protocol/words.ts';
 import { SqliteConnection } from '../../src/sql/connection.ts';
 import { batchTables, randomStatement } from '../support/batches.ts';
-import { numberSetting, testSeed } from '../support/settings.ts';
+import { nightlyOnly, numberSetting, testSeed } from '../support/settings.ts';
 import { request } from '../support/wire.ts';
 import { type Client, Harness, type HarnessOptions } from './harness.ts';
 
@@ -116,11 +116,11 @@ const mixed = [
   'SELECT note, ?2 FROM items WHERE n = ?1',
 ];
 
-for (const [count, maxJobs] of [
-  [3000, 0],
-  [36_000, 30],
+for (const [count, maxJobs, options] of [
+  [3000, 0, {}],
+  [36_000, 30, nightlyOnly],
 ] as const) {
-  t.test(`${count} steps compile each text once, and reach a thread rarely`, async (t) => {
+  t.test(`${count} steps compile each text once, and reach a thread rarely`, options, async (t) => {
     const { client, harness } = await opened({ moving: 'long' });
     const { prepare } = SqliteConnection.prototype;
     let compilations = 0;

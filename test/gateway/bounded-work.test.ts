@@ -125,7 +125,7 @@ const fullText = `CREATE VIRTUAL TABLE texts USING fts5(a, prefix = '1 2');
   INSERT INTO texts VALUES (replace(printf('%.*c', 100000, 'x'), 'x', 'a '));
   INSERT INTO texts SELECT group_concat('w' || value, ' ') FROM generate_series(1, 100000) GROUP BY value % 20`;
 
-t.test('every module, in every place', async (t) => {
+t.test('every module, in every place', nightlyOnly, async (t) => {
   const { check, client, other, report, setUp } = await open();
   await setUp(fullText);
   // SQLite registers the modules for JSON and pragmas when they are first used.
@@ -329,7 +329,10 @@ t.test('every function, in every place', async (t) => {
   for (const [name, count] of listed.split(' ').map((row) => row.split('|'))) {
     const callOf = (values) => `"${name}"(${many(Number(count), (i) => values[i % 2])})`;
     for (const [place, make] of Object.entries(places)) {
-      for (const i of sample([...inputs.keys()])) {
+      const chosen = sample([...inputs.keys()]);
+      // The sample alone could miss a place that allows few functions.
+      if (chosen.length === 0 && !movedFrom.has(place)) chosen.push(0);
+      for (const i of chosen) {
         const constant = () => callOf(inputs[i](24_000).map(literal));
         const [schema, sql] = make(callOf(['a', 'b']), `input${i}`, constant);
         await setUp(cleanUp);

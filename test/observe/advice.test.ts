@@ -50,44 +50,51 @@ const untilAdvised = (name: string) =>
 const update = (client: number) => `UPDATE stock SET n = n + 1 WHERE id = ${client}`;
 const insert = 'INSERT INTO orders (n) VALUES (1)';
 const inBrowser = { skip: nightlyOnly.skip || (browserProgram().missing ?? false) };
+const withStrace = { skip: nightlyOnly.skip || noStrace };
 
-t.test('the advice about the write lock ends when its commands have been run', async (t) => {
-  const name = "-bob's shop";
-  const load = await drive(t, name, (client) => ['BEGIN', insert, update(client), 'COMMIT']);
-  await untilAdvised(name);
-  const { out } = await dqlited(['status', ...local]);
-  const [first, second] = commandsIn(out);
-  t.match(commandsIn(out), [/ transactions concurrent$/, / ids reserved$/]);
-  t.match(out, /cost: .*must retry.+cost: ids may have gaps/s);
-  t.notMatch(out, allIsWell);
-  t.same(commandsIn((await dqlited(['statements', ...remote])).out), [first, second]);
-  t.same((await status()).conditions, [], 'no server is unhealthy');
-  t.equal((await ask(`http://${leader.address}/readyz`)).status, 200);
+t.test(
+  'the advice about the write lock ends when its commands have been run',
+  nightlyOnly,
+  async (t) => {
+    const name = "-bob's shop";
+    const load = await drive(t, name, (client) => ['BEGIN', insert, update(client), 'COMMIT']);
+    await untilAdvised(name);
+    const { out } = await dqlited(['status', ...local]);
+    const [first, second] = commandsIn(out);
+    t.match(commandsIn(out), [/ transactions concurrent$/, / ids reserved$/]);
+    t.match(out, /cost: .*must retry.+cost: ids may have gaps/s);
+    t.notMatch(out, allIsWell);
+    t.same(commandsIn((await dqlited(['statements', ...remote])).out), [first, second]);
+    t.same((await status()).conditions, [], 'no server is unhealthy');
+    t.equal((await ask(`http://${leader.address}/readyz`)).status, 200);
 
-  await t.test('the console shows it', inBrowser, async (t) => {
-    const browser = await browserFor(t);
-    const page = await browser.newPage();
-    page.setDefaultTimeout(90_000);
-    for (const path of ['activity', '']) {
-      await page.goto(`http://${follower.address}/#/${path}`);
-      await page.getByRole('heading', { name: path === '' ? 'Healthy' : 'Statements' }).waitFor();
-      const commands = page.getByRole('list', { name: 'Advice' }).locator('code');
-      t.equal(await commands.last().innerText(), second.replace(follower.address, leader.address));
-    }
-  });
+    await t.test('the console shows it', inBrowser, async (t) => {
+      const browser = await browserFor(t);
+      const page = await browser.newPage();
+      page.setDefaultTimeout(90_000);
+      for (const path of ['activity', '']) {
+        await page.goto(`http://${follower.address}/#/${path}`);
+        await page.getByRole('heading', { name: path === '' ? 'Healthy' : 'Statements' }).waitFor();
+        const commands = page.getByRole('list', { name: 'Advice' }).locator('code');
+        const expected = second.replace(follower.address, leader.address);
+        t.equal(await commands.last().innerText(), expected);
+      }
+    });
 
-  const run = (line: string) => promisify(execFile)('sh', ['-c', line.replace('dqlited', program)]);
-  await run(first);
-  t.same(commandsIn((await dqlited(['status', ...local])).out), [second]);
-  await run(second);
-  const rounds = load.rounds();
-  await until(
-    () => load.rounds() > rounds + 300,
-    () => 'the load continues',
-  );
-  t.equal(await adviceOn(name), undefined);
-  t.same(commandsIn((await dqlited(['statements', ...remote])).out), []);
-});
+    const run = (line: string) =>
+      promisify(execFile)('sh', ['-c', line.replace('dqlited', program)]);
+    await run(first);
+    t.same(commandsIn((await dqlited(['status', ...local])).out), [second]);
+    await run(second);
+    const rounds = load.rounds();
+    await until(
+      () => load.rounds() > rounds + 300,
+      () => 'the load continues',
+    );
+    t.equal(await adviceOn(name), undefined);
+    t.same(commandsIn((await dqlited(['statements', ...remote])).out), []);
+  },
+);
 
 t.test('only the settings that would help are suggested', nightlyOnly, async (t) => {
   const workloads = {
@@ -158,7 +165,7 @@ t.test('a forgotten transaction is reported, but not to another tenant', async (
   await Promise.all(waiting);
 });
 
-t.test('a slow disk is named, and the server stays healthy', { skip: noStrace }, async (t) => {
+t.test('a slow disk is named, and the server stays healthy', withStrace, async (t) => {
   const [directory, port] = [await temporaryDirectory(t), await lastingPort()];
   const daemon = new InjectedDaemon(
     { directory, port, flags: ['--disk-backend', 'thread'] },

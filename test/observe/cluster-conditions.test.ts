@@ -168,7 +168,7 @@ t.test('old servers that come back after a recovery', nightlyOnly, async (t) => 
   });
 });
 
-t.test('standalone servers that are later given the same list', async (t) => {
+t.test('standalone servers that are later given the same list', nightlyOnly, async (t) => {
   const clusters = [await TestCluster.of(t, 1), await TestCluster.of(t, 1)];
   const nodes = clusters.map(({ nodes }) => nodes[0]);
   const list = ['--cluster', nodes.map(({ address }) => address).join()];
@@ -197,7 +197,7 @@ t.test(
   },
 );
 
-t.test('a disk that fills up', async (t) => {
+t.test('a disk that fills up', nightlyOnly, async (t) => {
   const place = await smallFileSystem(t, 64);
   if (place === undefined) return;
   const directory = join(place, 'data');
@@ -221,7 +221,7 @@ t.test('a disk that fills up', async (t) => {
   await shows(t, server, []);
 });
 
-t.test('certificates that expire, and an archive that fails', async (t) => {
+t.test('certificates that expire, and an archive that fails', nightlyOnly, async (t) => {
   const dir = await temporaryDirectory(t);
   const [certificates, tlsDir] = [join(dir, 'dqlited-certs'), join(dir, 'tls')];
   await dqlited(['cert', 'init', '127.0.0.1', '--dir', certificates]);
@@ -282,7 +282,7 @@ t.test('certificates that expire, and an archive that fails', async (t) => {
   await followAdvice('ca_expiring', 'cert rotate', server, async (run) => {
     for (let i = 0; i < 3; i++) await runAndHandOut(run);
   });
-  await t.test('the advice also works after the expiry', nightlyOnly, async () => {
+  await t.test('the advice also works after the expiry', async () => {
     await install(3650, 10);
     setDays(20);
     await followAdvice('certificate_expired', 'cert renew', server, runAndHandOut);

@@ -29,7 +29,6 @@ apsw.config(apsw.SQLITE_CONFIG_MEMSTATUS, False)
 print(apsw.Connection('app.db').execute('SELECT v FROM t').get)`;
 
 const drivers = {
-  APSW: [required(pythonProgram('apsw')), '-c', inApsw],
   'node:sqlite in an ES module': [node, '--input-type=module', '-e', imported42],
   'node:sqlite under another name': [node, '-e', required42.replaceAll('DatabaseSync', 'Database')],
   'node:sqlite in a worker': [
@@ -42,8 +41,12 @@ const drivers = {
   "Ruby's sqlite3": ['ruby', '-w', '-e', inRuby],
 };
 
+t.test('APSW needs no line', nightlyOnly, async (t) => {
+  t.strictSame(await run([required(pythonProgram('apsw')), '-c', inApsw], { flags }), printed42);
+});
+
 // The next test also runs the last three.
-for (const [driver, words] of sampleOf('HOOKED_DRIVERS', Object.entries(drivers), 2)) {
+for (const [driver, words] of sampleOf('HOOKED_DRIVERS', Object.entries(drivers), 1)) {
   t.test(`${driver} needs no line`, async (t) => {
     t.strictSame(await run(words, { flags }), printed42);
   });
@@ -76,7 +79,7 @@ t.test("a script's own options apply, and do not cost it the extension", nightly
   t.has(await run(['env', 'NODE_OPTIONS=x', 'printenv', 'NODE_OPTIONS']), { out: 'x\n' });
 });
 
-t.test('only dqlited run leaves NODE_OPTIONS to its program', async (t) => {
+t.test('only dqlited run leaves NODE_OPTIONS to its program', nightlyOnly, async (t) => {
   writeFileSync(join(cwd, 'agent.cjs'), "console.log('agent')");
   const variables = ['NODE_OPTIONS=--require ./agent.cjs'];
   t.has(await run([node, '-e', '0'], { variables }), { out: 'agent\n' });
