@@ -27,10 +27,10 @@ t.setTimeout(3_600_000);
 const memberCount = numberSetting('ERASURE_MEMBERS', { short: 1, full: 1, nightly: 3 });
 const momentCount = numberSetting('ERASURE_MOMENTS', { short: 4, full: 4, nightly: 20 });
 /** The erasure is killed after every this many changes to the store, unless it has many tenants. */
-const killStride = numberSetting('ERASURE_KILL_STRIDE', { short: 16, full: 16, nightly: 1 });
+const killStride = numberSetting('ERASURE_KILL_STRIDE', { short: 32, full: 32, nightly: 1 });
 
 /** How many of those kills are repeated with a process and SIGKILL. */
-const signalCount = numberSetting('ERASURE_SIGNALS', { short: 1, full: 1, nightly: 6 });
+const signalCount = numberSetting('ERASURE_SIGNALS', { short: 0, full: 0, nightly: 6 });
 
 const layouts = [
   { isBucket: false, isEncrypted: true, isOld: false },

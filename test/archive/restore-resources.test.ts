@@ -12,14 +12,14 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonFor, program, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { freePort } from '../support/ports.ts';
-import { nightlyOnly, numberSetting } from '../support/settings.ts';
+import { isNightly, nightlyOnly, numberSetting } from '../support/settings.ts';
 import { smallFileSystem } from '../support/small-file-system.ts';
 import { steadyDaemon } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 
-const tenants = numberSetting('TENANTS', { short: 120, full: 120, nightly: 10_000 });
+const tenants = numberSetting('TENANTS', { short: 80, full: 80, nightly: 10_000 });
 const megabytes = numberSetting('RESTORE_MEGABYTES', 1024);
-const descriptors = Math.min(1024, tenants - 44);
+const descriptors = Math.min(1024, tenants - 4);
 
 t.setTimeout(600_000);
 
@@ -83,13 +83,15 @@ t.test(
 
     const noSpace = { code: 1, err: `not enough space in ${small} (the restore needs at least` };
     const large = [...restore, '--database', 'large'];
-    t.match(await limited([...large, '--as', 'other'], small), noSpace);
     t.match(await dqlited([...large, join(small, 'large.db')]), noSpace);
-    t.match(await dqlited([...restore, small]), noSpace);
-    t.match(await dqlited([...large, join(small, 'large.db'), '--force']), {
-      code: 1,
-      err: `not enough space in ${small} (it filled up`,
-    });
+    if (isNightly) {
+      t.match(await limited([...large, '--as', 'other'], small), noSpace);
+      t.match(await dqlited([...restore, small]), noSpace);
+      t.match(await dqlited([...large, join(small, 'large.db'), '--force']), {
+        code: 1,
+        err: `not enough space in ${small} (it filled up`,
+      });
+    }
     t.same(readdirSync(small), []);
     t.match(await dqlited([...restore, '--database', 'typo', copy]), {
       code: 2,

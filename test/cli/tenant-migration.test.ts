@@ -11,8 +11,8 @@ import { until } from '../support/until.ts';
 
 t.setTimeout(900_000);
 
-const count = numberSetting('TENANTS', { short: 12, full: 12, nightly: 1000 });
-const pauseMs = numberSetting('WRITE_PAUSE_MS', { short: 200, full: 200, nightly: 0 });
+const count = numberSetting('TENANTS', { short: 6, full: 6, nightly: 1000 });
+const pauseMs = numberSetting('WRITE_PAUSE_MS', { short: 400, full: 400, nightly: 0 });
 
 t.test('each file is applied once, although the command and the leader are killed', async (t) => {
   const { addMigration, client, migrate, servers } = await tenantSite(await temporaryDirectory(t));

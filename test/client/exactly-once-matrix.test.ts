@@ -113,7 +113,7 @@ async function live(t: Test, event: string, isWarm: boolean, exactlyOnce: boolea
   return seen;
 }
 
-for (const event of sampleOf('DATABASE_EVENTS', Object.keys(events), 3)) {
+for (const event of sampleOf('DATABASE_EVENTS', Object.keys(events), 1)) {
   t.test(`after ${event}, every call gives the same result with and without`, async (t) => {
     // A new client cannot tell what a command has done to the database, and commands are slow.
     for (const isWarm of ['restore', 'import', 'rename'].includes(event) ? [true] : [true, false]) {

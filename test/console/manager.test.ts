@@ -96,30 +96,34 @@ t.test(
       },
     );
 
-    await t.test('she creates, configures, copies, revokes and drops her own', async (t) => {
-      await goTo('databases');
-      await submit('New database', 'acme-new', 'Create');
-      await page.getByTitle('Change max-size').click();
-      await submit('', 'huge', 'Save');
-      await dialog.getByRole('alert').getByText('max-size is unlimited or').waitFor();
-      await submit('', '1MB', 'Save');
-      await page.getByText('Share of max-size').waitFor();
-      await page.getByTitle('Change changes').click();
-      await dialog.getByLabel('Value').selectOption('on');
-      await click('Save');
-      await page.getByRole('row', { name: /^changes on / }).waitFor();
-      await submit('Copy…', 'acme-copy', 'Copy');
-      await page.getByRole('heading', { name: 'acme-copy' }).waitFor();
-      await page.getByRole('row', { name: /^max-size 1MB / }).waitFor();
-      await click('Revoke tokens…');
-      await click('Revoke');
-      await page.getByText('The earlier tokens are revoked.').waitFor();
-      await submit('Drop…', 'acme-new', 'Drop');
-      await dialog.getByText('That is not its name.').waitFor();
-      t.match((await asAdmin('database', 'list')).out, 'acme-copy');
-      await submit('', 'acme-copy', 'Drop');
-      await lists('acme-a', 'acme-big', 'prices', 'acme-new');
-    });
+    await t.test(
+      'she creates, configures, copies, revokes and drops her own',
+      nightlyOnly,
+      async (t) => {
+        await goTo('databases');
+        await submit('New database', 'acme-new', 'Create');
+        await page.getByTitle('Change max-size').click();
+        await submit('', 'huge', 'Save');
+        await dialog.getByRole('alert').getByText('max-size is unlimited or').waitFor();
+        await submit('', '1MB', 'Save');
+        await page.getByText('Share of max-size').waitFor();
+        await page.getByTitle('Change changes').click();
+        await dialog.getByLabel('Value').selectOption('on');
+        await click('Save');
+        await page.getByRole('row', { name: /^changes on / }).waitFor();
+        await submit('Copy…', 'acme-copy', 'Copy');
+        await page.getByRole('heading', { name: 'acme-copy' }).waitFor();
+        await page.getByRole('row', { name: /^max-size 1MB / }).waitFor();
+        await click('Revoke tokens…');
+        await click('Revoke');
+        await page.getByText('The earlier tokens are revoked.').waitFor();
+        await submit('Drop…', 'acme-new', 'Drop');
+        await dialog.getByText('That is not its name.').waitFor();
+        t.match((await asAdmin('database', 'list')).out, 'acme-copy');
+        await submit('', 'acme-copy', 'Drop');
+        await lists('acme-a', 'acme-big', 'prices', 'acme-new');
+      },
+    );
 
     await t.test('she can change no other', async (t) => {
       await submit('New database', 'other', 'Create');

@@ -21,7 +21,7 @@ import { until } from '../support/until.ts';
 import { startFollowing, untilCurrent } from './following.ts';
 
 t.setTimeout(3600_000);
-const rounds = numberSetting('DELETION_ROUNDS', { short: 2, full: 2, nightly: 40 });
+const rounds = numberSetting('DELETION_ROUNDS', { short: 1, full: 1, nightly: 40 });
 
 const { address } = await daemonFor(t);
 

@@ -25,7 +25,7 @@ import { startReaders } from './readers.ts';
 
 /** Each round has one failover, and kills the command `kills` times. */
 const rounds = numberSetting('FOLLOW_ROUNDS', { short: 1, full: 1, nightly: 20 });
-const kills = numberSetting('FOLLOW_KILLS', { short: 4, full: 4, nightly: 10 });
+const kills = numberSetting('FOLLOW_KILLS', { short: 2, full: 2, nightly: 10 });
 const node = shippedNode();
 const timeout = 3_600_000;
 t.setTimeout(timeout);

@@ -116,16 +116,18 @@ t.test(
       `REPLACE INTO t SELECT value, 0, hex(randomblob(1000)) FROM generate_series(1, ${rows})`,
     ]);
     // These copies are built from filtered feeds in the typed format, using only the documented
-    // rules.
+    // rules. Outside the nightly run, they are left to exact-copy.test.ts.
     const migrations = randomMigrations(seededRandom(seed));
     const migrate = (statements) => ['PRAGMA foreign_keys=OFF', ...statements];
-    await runOnce(addresses, 'migrated', ['CREATE TABLE IF NOT EXISTS checkpoints (n)']);
-    await run(addresses, 'migrated', migrate(migrations.start));
-    await switchFeed(all, 'migrated');
     const copies = new ExactCopies(t, 'migrated', addresses, directory, seed);
-    await copies.add();
-    const filtered = numberSetting('FILTERED_COPIES', { short: 1, full: 1, nightly: 2 });
-    for (let count = 0; count < filtered; count++) await copies.addRandom(migratedNames);
+    const filtered = numberSetting('FILTERED_COPIES', 2);
+    if (isNightly) {
+      await runOnce(addresses, 'migrated', ['CREATE TABLE IF NOT EXISTS checkpoints (n)']);
+      await run(addresses, 'migrated', migrate(migrations.start));
+      await switchFeed(all, 'migrated');
+      await copies.add();
+      for (let count = 0; count < filtered; count++) await copies.addRandom(migratedNames);
+    }
 
     const names = [...Object.keys(programs), 'large'];
     for (const name of names) await switchFeed(all, name);
@@ -150,21 +152,23 @@ t.test(
       ...Object.entries(programs).map(([name, steps]) =>
         keepWriting(name, () => steps.shift() ?? []),
       ),
-      keepWriting('migrated', () => migrate(migrations.next())),
+      ...(isNightly ? [keepWriting('migrated', () => migrate(migrations.next()))] : []),
       ...sampleOf('LARGE_WRITERS', [1, 2, 3], 1).map(() => keepWriting('large', change)),
     ];
 
     const leader = await new Cluster(addresses).leader(AbortSignal.timeout(60_000));
-    await servers.kill(addresses.indexOf(leader));
+    if (isNightly) await servers.kill(addresses.indexOf(leader));
     await runOnce(addresses, 'large', ['UPDATE t SET n = n + 1 WHERE id % 4 = 0']);
-    await servers.start(addresses.indexOf(leader));
+    if (isNightly) await servers.start(addresses.indexOf(leader));
     await load(all, 'plain', randomProgram(random, 0).steps[0], join(directory, 'plain.1'));
     // Replace servers with empty ones. The nightly run replaces each in turn, so that no remaining
     // server was present when the first commits were made.
     const firstIndex = Math.min(
       ...readers.map(({ firstCursor }) => Number(firstCursor.split('-')[1])),
     );
-    for (let at = 0; at < lostDisks; at++) {
+    for (let lost = 0; lost < lostDisks; lost++) {
+      // The other runs get their failover by starting with the leader.
+      const at = isNightly ? lost : (addresses.indexOf(leader) + lost) % 3;
       t.same(errorLines(servers.processes[at]), []);
       await untilThreeVoters(servers);
       await servers.lose(at);
@@ -173,7 +177,7 @@ t.test(
         async () => {
           const feeds = (await readIndex(join(servers.directory(at), 'changes')))?.feeds ?? [];
           const whole = feeds.filter(({ segments }) => segments[0]?.from <= firstIndex);
-          return whole.length === names.length + 1;
+          return whole.length === names.length + (isNightly ? 1 : 0);
         },
         () => `server ${at} has copied the feeds`,
         3,
@@ -198,13 +202,15 @@ t.test(
       for (const lines of others)
         t.ok(lines.join() === first.join(), 'all servers have the same lines');
     }
-    await runOnce(addresses, 'migrated', ['REPLACE INTO checkpoints (rowid, n) VALUES (1, 1)']);
-    await copies.dump(1);
-    t.strictSame(
-      await copies.compare(1),
-      Array(1 + filtered).fill(1),
-      `exact copies after ${copies.alters} alters`,
-    );
+    if (isNightly) {
+      await runOnce(addresses, 'migrated', ['REPLACE INTO checkpoints (rowid, n) VALUES (1, 1)']);
+      await copies.dump(1);
+      t.strictSame(
+        await copies.compare(1),
+        Array(1 + filtered).fill(1),
+        `exact copies after ${copies.alters} alters`,
+      );
+    }
     t.ok(
       readers.at(-1).linesWithoutCursor > rows / 300,
       'large transactions came in several lines',

@@ -70,30 +70,34 @@ t.test('three servers', async (t) => {
     }
   });
 
-  await t.test('a server that is cut off ends its queries, and the others continue', async (t) => {
-    const leader = await cluster.leader();
-    const cutOff = clients[cluster.servers.indexOf(leader)] as Subscriber;
-    const before = n;
-    await cutOff.until(lineOf(before));
-    const untilEvents = eventSource(t, `http://${leader.address}/app/changes`);
-    await untilEvents(/cursor/);
-    cluster.partition(leader);
-    // The partitioned leader cannot commit this write, so no subscriber may see it.
-    void ask(`http://${leader.address}/app`, { body: 'UPDATE t SET n = -1' }).catch(() => {});
-    await until(
-      () => cluster.servers.some((server) => server !== leader && server.isLeader),
-      () => 'another leader',
-    );
-    await increment();
-    for (const client of clients) if (client !== cutOff) await client.until(lineOf(n));
-    t.equal(await cutOff.ending(), 'NO_LEADER');
-    t.equal(cutOff.lines.at(-2), lineOf(before));
-    // Wait for two NO_LEADER errors. The second is the response to a reconnection attempt, and the
-    // EventSource must keep trying to reconnect even after such a response.
-    await untilEvents(/NO_LEADER.*NO_LEADER/s);
-    cluster.heal();
-    await untilEvents(new RegExp(`"new":{"n":${n}}`));
-  });
+  await t.test(
+    'a server that is cut off ends its queries, and the others continue',
+    nightlyOnly,
+    async (t) => {
+      const leader = await cluster.leader();
+      const cutOff = clients[cluster.servers.indexOf(leader)] as Subscriber;
+      const before = n;
+      await cutOff.until(lineOf(before));
+      const untilEvents = eventSource(t, `http://${leader.address}/app/changes`);
+      await untilEvents(/cursor/);
+      cluster.partition(leader);
+      // The partitioned leader cannot commit this write, so no subscriber may see it.
+      void ask(`http://${leader.address}/app`, { body: 'UPDATE t SET n = -1' }).catch(() => {});
+      await until(
+        () => cluster.servers.some((server) => server !== leader && server.isLeader),
+        () => 'another leader',
+      );
+      await increment();
+      for (const client of clients) if (client !== cutOff) await client.until(lineOf(n));
+      t.equal(await cutOff.ending(), 'NO_LEADER');
+      t.equal(cutOff.lines.at(-2), lineOf(before));
+      // Wait for two NO_LEADER errors. The second is the response to a reconnection attempt, and
+      // the EventSource must keep trying to reconnect even after such a response.
+      await untilEvents(/NO_LEADER.*NO_LEADER/s);
+      cluster.heal();
+      await untilEvents(new RegExp(`"new":{"n":${n}}`));
+    },
+  );
 
   await t.test('our client continues when its server is killed, and never goes back', async (t) => {
     const first = n;

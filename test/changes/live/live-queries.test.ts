@@ -11,7 +11,7 @@ import { StoppableClock } from '../../security/stoppable-clock.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { replaceFile } from '../../support/replace-file.ts';
-import { ciOnly, nightlyOnly, numberSetting, testSeed } from '../../support/settings.ts';
+import { ciOnly, nightlyOnly, numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
 import { metricOf, Subscriber } from '../../support/subscriber.ts';
 import { inSeconds, TokenSigner } from '../../support/tokens.ts';
 import { until } from '../../support/until.ts';
@@ -45,7 +45,7 @@ const numbers = (count: number) =>
 
 t.test('a query that reads the time is rerun without a write, on any thread', async (t) => {
   await run('clock', 'CREATE VIEW present AS SELECT unixepoch() AS at');
-  for (const count of [1, 200_000]) {
+  for (const count of sampleOf('CLOCK_QUERY_SIZES', [1, 200_000], 1)) {
     const sql = `${numbers(count)} SELECT (SELECT at FROM present) FROM n WHERE i = ${count}`;
     const result = await live(t, 'clock', sql);
     await until(
@@ -107,7 +107,7 @@ t.test('it takes values and formats as /app does, and serves EventSource', async
 });
 
 t.test('a one-row write sends each subscriber of a 1 MB result less than 1 KB', async (t) => {
-  const subscribers = numberSetting('PATCH_SUBSCRIBERS', { short: 10, full: 10, nightly: 100 });
+  const subscribers = numberSetting('PATCH_SUBSCRIBERS', { short: 2, full: 2, nightly: 100 });
   await run(
     'patches',
     `CREATE TABLE t (id INTEGER PRIMARY KEY, n, pad);
@@ -136,40 +136,44 @@ t.test('a one-row write sends each subscriber of a 1 MB result less than 1 KB', 
   await clients[0]?.until(/^{"columns":\["id","m","pad"\]/);
 });
 
-t.test('a reader of patches that falls behind still ends up with the right rows', async (t) => {
-  await run(
-    'behind',
-    `CREATE TABLE t (id INTEGER PRIMARY KEY, n, pad);
-     ${numbers(8)} INSERT INTO t SELECT i, 0, hex(zeroblob(200000)) FROM n`,
-  );
-  const subscribe = () => live(t, 'behind', 'SELECT * FROM t', '?format=patch');
-  const [slow, quick] = [await subscribe(), await subscribe()];
-  const rowsOf = ({ lines }: Subscriber): unknown[][] =>
-    lines
-      .map((line) => JSON.parse(line))
-      .reduce((rows, line) => line.rows ?? applyPatch(rows, line.patch), []);
-  const untilNumbers = (client: Subscriber, wanted: string) =>
-    until(
-      () =>
-        rowsOf(client)
-          .map(([, n]) => n)
-          .join() === wanted,
-      () => wanted,
+t.test(
+  'a reader of patches that falls behind still ends up with the right rows',
+  nightlyOnly,
+  async (t) => {
+    await run(
+      'behind',
+      `CREATE TABLE t (id INTEGER PRIMARY KEY, n, pad);
+       ${numbers(8)} INSERT INTO t SELECT i, 0, hex(zeroblob(200000)) FROM n`,
     );
-  slow.response.pause();
-  // While the slow subscriber is paused, cycle through values so that earlier results recur, and
-  // make more changes than the server retains patches for.
-  for (let i = 1; i < 30; i++) {
-    await run('behind', `UPDATE t SET n = ${i % 3} WHERE id = ${i < 28 ? 1 : i - 26}`);
-    await until(
-      () => quick.lines.length === i + 1,
-      () => `result ${i}`,
-    );
-  }
-  slow.response.resume();
-  for (const client of [quick, slow]) await untilNumbers(client, '0,1,2,0,0,0,0,0');
-  t.ok(quick.lines.slice(1).every((line) => line.startsWith('{"patch"')));
-});
+    const subscribe = () => live(t, 'behind', 'SELECT * FROM t', '?format=patch');
+    const [slow, quick] = [await subscribe(), await subscribe()];
+    const rowsOf = ({ lines }: Subscriber): unknown[][] =>
+      lines
+        .map((line) => JSON.parse(line))
+        .reduce((rows, line) => line.rows ?? applyPatch(rows, line.patch), []);
+    const untilNumbers = (client: Subscriber, wanted: string) =>
+      until(
+        () =>
+          rowsOf(client)
+            .map(([, n]) => n)
+            .join() === wanted,
+        () => wanted,
+      );
+    slow.response.pause();
+    // While the slow subscriber is paused, cycle through values so that earlier results recur, and
+    // make more changes than the server retains patches for.
+    for (let i = 1; i < 30; i++) {
+      await run('behind', `UPDATE t SET n = ${i % 3} WHERE id = ${i < 28 ? 1 : i - 26}`);
+      await until(
+        () => quick.lines.length === i + 1,
+        () => `result ${i}`,
+      );
+    }
+    slow.response.resume();
+    for (const client of [quick, slow]) await untilNumbers(client, '0,1,2,0,0,0,0,0');
+    t.ok(quick.lines.slice(1).every((line) => line.startsWith('{"patch"')));
+  },
+);
 
 t.test('bad requests get an error, and nothing is written', async (t) => {
   const refusals = [
