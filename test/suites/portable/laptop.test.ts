@@ -138,7 +138,7 @@ t.test(
   },
 );
 
-t.test('an embedded server starts whatever flags the node of the application has', async (t) => {
+t.test('an embedded server starts whatever flags its application has', nightlyOnly, async (t) => {
   const dir = await temporaryDirectory(t);
   const preload = join(dir, 'preload.cjs');
   const refusal = "if (!require('node:worker_threads').isMainThread) throw new Error('a thread');";

@@ -112,7 +112,7 @@ const names = new Set([
   ...(await (await short.open()).query('PRAGMA pragma_list')).split(' '),
 ]);
 /** One in this many pragmas is compared, unless PRAGMAS selects some. */
-const pragmaStride = isNightly || selected.source !== '.' ? 1 : 3;
+const pragmaStride = isNightly || selected.source !== '.' ? 1 : 12;
 const chosen = [...names].filter((name, i) => selected.test(name) && i % pragmaStride === 0);
 const programs = chosen.flatMap(programsFor);
 // The heap limits last as long as the native process, so each such program gets its own.

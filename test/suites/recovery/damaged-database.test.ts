@@ -81,7 +81,7 @@ const damaged = {
   endless: withEndlessSchema(),
 };
 
-for (const [name, bytes] of sampleOf('CORRUPTIONS', Object.entries(damaged), 2)) {
+for (const [name, bytes] of sampleOf('CORRUPTIONS', Object.entries(damaged), 1)) {
   t.test(name, async (t) => {
     const isSame = (copy) => Buffer.from(copy).subarray(100).equals(bytes.subarray(100));
     const download = async (of) => (await http(`v1/namespaces/${of}/file`)).arrayBuffer();

@@ -81,6 +81,17 @@ t.test('every command works through a tunnel to a follower', needsHaproxy, async
   };
 
   await check('sql', ['app', "CREATE TABLE t (v); INSERT INTO t VALUES ('first')"]);
+  await check('status', [], `${leader.address} leads`);
+  await check('cluster list', ['--json'], /("reachable": ?true.*){3}/s);
+  await check('cluster weight', [String(other.id), '7']);
+  await check('cluster describe', [other.address], /weight\W+7/);
+  t.equal((await describeServer(other.address, undefined, cluster.dial)).weight, 7n);
+  // The commands so far have reached the leader, the follower itself and a hidden member.
+  if (!isNightly) {
+    t.pass('the other commands', nightlyOnly);
+    return checkOtherCluster();
+  }
+
   await check('dump', ['app', 'app.db']);
   await check('import', ['imported', 'app.db']);
   const endless =
@@ -94,17 +105,6 @@ t.test('every command works through a tunnel to a follower', needsHaproxy, async
   const sessions = await check('sessions', [], /ops.*relayed to the leader/);
   await check('kill', [/(\d+) +127\S+ +ops.*relayed/.exec(sessions)?.[1] ?? ''], 'closed');
   await running;
-  await check('status', [], `${leader.address} leads`);
-  await check('cluster list', ['--json'], /("reachable": ?true.*){3}/s);
-  await check('cluster weight', [String(other.id), '7']);
-  await check('cluster describe', [other.address], /weight\W+7/);
-  t.equal((await describeServer(other.address, undefined, cluster.dial)).weight, 7n);
-  // The commands so far have reached the leader, the follower itself and a hidden member.
-  if (!isNightly) {
-    t.pass('the other commands', nightlyOnly);
-    return checkOtherCluster();
-  }
-
   await check('sql', ['app', '.databases'], 'app');
   await check('explain', ['app', 'SELECT * FROM t'], 'SCAN');
   await check('database create', ['created']);

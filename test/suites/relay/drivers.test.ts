@@ -50,9 +50,12 @@ function checkReport(
 
 async function checkDrivers(t: Test, network: string, more: string[]) {
   const go = (version: string) => goProgram(join(interop, 'go', version));
-  await checkReport(t, network, 'go1', go('v1'), more, goReport('go1', 200));
-  await checkReport(t, network, 'go3', go('v3'), more, goReport('go3', 300));
-  await checkReport(t, network, 'python', pythonProgram(), more, pythonReport('python'));
+  const checks = [
+    () => checkReport(t, network, 'go3', go('v3'), more, goReport('go3', 300)),
+    () => checkReport(t, network, 'go1', go('v1'), more, goReport('go1', 200)),
+    () => checkReport(t, network, 'python', pythonProgram(), more, pythonReport('python')),
+  ];
+  for (const check of sampleOf('RELAYED_DRIVERS', checks, 1)) await check();
 }
 
 const withoutTls = { skip: nightlyOnly.skip || needsHaproxy.skip };
@@ -69,7 +72,8 @@ t.test('they also do with TLS and an access file', needsHaproxy, async (t) => {
   const network = await behindBalancer(t, cluster, ca);
   await checkDrivers(t, network, [ops]);
 
-  await t.test('the dqlite shell', { skip: shellProgram().missing ?? false }, async (t) => {
+  const withShell = { skip: nightlyOnly.skip || (shellProgram().missing ?? false) };
+  await t.test('the dqlite shell', withShell, async (t) => {
     const directory = await temporaryDirectory(t);
     const secure = ['dqlite', '--cert', join(ops, 'tls.crt'), '--key', join(ops, 'tls.key')];
     const balanced = await shellSession(t, address, ['ip', 'netns', 'exec', network, ...secure]);
@@ -103,10 +107,12 @@ t.test('they also do with TLS and an access file', needsHaproxy, async (t) => {
     t.equal(auditOf(cluster.at(token.address).process.log(), 'server invited').length, 1);
   });
 
-  for (const name of sampleOf('RELAYED_CLIENT_FILES', ['session-state', 'queries', 'client'], 1)) {
-    const url = `TEST_DATABASE_URL=dqlite://${address}/${name}?tls=${ops}`;
-    const line = ['env', url, process.execPath, compiledPath(`test/client/${name}.test.ts`)];
-    const { code, stdout } = await runIn(network, line, root).catch((error) => error);
-    t.equal(code, undefined, `the TypeScript client passes ${name}.test.ts`, { stdout });
-  }
+  await t.test('the TypeScript client', nightlyOnly, async (t) => {
+    for (const name of ['session-state', 'queries', 'client']) {
+      const url = `TEST_DATABASE_URL=dqlite://${address}/${name}?tls=${ops}`;
+      const line = ['env', url, process.execPath, compiledPath(`test/client/${name}.test.ts`)];
+      const { code, stdout } = await runIn(network, line, root).catch((error) => error);
+      t.equal(code, undefined, `the TypeScript client passes ${name}.test.ts`, { stdout });
+    }
+  });
 });

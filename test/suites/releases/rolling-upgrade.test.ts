@@ -8,7 +8,7 @@ import { dqlited } from '../../support/command-line.ts';
 import { dumpHash } from '../../support/dump-hash.ts';
 import { Load } from '../../support/load.ts';
 import { lastRelease } from '../../support/releases.ts';
-import { ciOnly, numberSetting } from '../../support/settings.ts';
+import { ciOnly, nightlyOnly, numberSetting } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -31,7 +31,7 @@ t.test(
     await cluster.untilRoles({ voter: 3 });
     const load = await Load.start(cluster.addresses);
     t.teardown(() => load.close());
-    const restart = async (node, command) => {
+    const restart = async (t, node, command) => {
       t.equal(await node.process.stop(), 0);
       cluster.command = command;
       await cluster.start(node);
@@ -48,7 +48,7 @@ t.test(
       t.ok(waiting.delete(node), `${next.address} is still old`);
       const leads = members.some(({ address, leader }) => leader && address === next.address);
       t.ok(!leads || waiting.size === 0, 'the leader comes last');
-      await restart(node, undefined);
+      await restart(t, node, undefined);
       for (const { directory } of cluster.nodes) {
         const { out } = await dqlited(['status', '--data-dir', directory, '--timeout', '30000']);
         t.notMatch(out, /settings_differ/, 'a changed default is no difference');
@@ -57,23 +57,28 @@ t.test(
     const [first] = cluster.nodes;
     t.match((await untilSafe(first)).reason, `all servers run ${packageVersion()}`);
 
-    const leader = await cluster.leader();
-    await restart(leader, older);
-    const metered = await meteredStatements(cluster);
-    t.ok(metered > 0, 'usage is metered');
-    // Wait for the downgraded server to reach the leader's current commit index. Waiting for both
-    // to be equal would not work, because writes are still in progress.
-    const { commitIndex } = await cluster.status(await cluster.leader());
-    await until(
-      async () => (await cluster.status(leader)).appliedIndex >= commitIndex,
-      () => 'the older server has caught up',
-    );
-    t.equal((await cluster.status(leader)).version, version, 'a server can go back, and follows');
-    await restart(leader, undefined);
+    await t.test('a server can go back', nightlyOnly, async (t) => {
+      const leader = await cluster.leader();
+      await restart(t, leader, older);
+      const metered = await meteredStatements(cluster);
+      t.ok(metered > 0, 'usage is metered');
+      // Wait for the downgraded server to reach the leader's current commit index. Waiting for both
+      // to be equal would not work, because writes are still in progress.
+      const { commitIndex } = await cluster.status(await cluster.leader());
+      await until(
+        async () => (await cluster.status(leader)).appliedIndex >= commitIndex,
+        () => 'the older server has caught up',
+      );
+      t.equal((await cluster.status(leader)).version, version, 'the older server follows');
+      await restart(t, leader, undefined);
+
+      await load.stop();
+      if ((await cluster.leader()) !== leader) await cluster.members.transfer(BigInt(leader.id));
+      const carried = await meteredStatements(cluster);
+      t.ok(carried >= metered, 'the older server has carried the totals');
+    });
 
     await load.stop();
-    if ((await cluster.leader()) !== leader) await cluster.members.transfer(BigInt(leader.id));
-    t.ok((await meteredStatements(cluster)) >= metered, 'the older server has carried the totals');
     t.strictSame(await load.check(), allWell, `none of ${load.acknowledged.length} writes is lost`);
     await cluster.untilApplied();
     const hashes = await Promise.all(cluster.addresses.map((address) => dumpHash(address)));

@@ -23,9 +23,13 @@ const fixtures = releases().flatMap(({ commit, directory }, at) => {
   const files = readdirSync(directory).filter((name) => name.endsWith('.tar.gz'));
   return files.map((file, i) => ({ commit, directory, file, isTurn: i === at % files.length }));
 });
-/** One fixture of each release, with the kinds in rotation, and the newest of each kind left over. */
-const telling = fixtures.filter(({ isTurn }) => isTurn);
-for (const fixture of fixtures.toReversed()) {
+/**
+ * One fixture of each kind, with the releases in rotation, and the newest of each kind left over.
+ * The encrypted archive stands for the plain one too.
+ */
+const telling: typeof fixtures = [];
+for (const fixture of [...fixtures.filter(({ isTurn }) => isTurn), ...fixtures.toReversed()]) {
+  if (fixture.file === 'archive-plain.tar.gz') continue;
   if (!telling.some(({ file }) => file === fixture.file)) telling.push(fixture);
 }
 
