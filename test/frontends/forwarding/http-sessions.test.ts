@@ -225,10 +225,10 @@ t.test('a transaction commits the random values that its client has read', async
     await app.send(execute('COMMIT'));
     t.strictSame(await ids(), seen);
   }
-  t.strictSame(
-    await first('random', 'SELECT count(DISTINCT id), count(DISTINCT n) FROM t'),
-    [3 * rounds, 3 * rounds],
-  );
+  t.strictSame(await first('random', 'SELECT count(DISTINCT id), count(DISTINCT n) FROM t'), [
+    3 * rounds,
+    3 * rounds,
+  ]);
 });
 
 t.test(

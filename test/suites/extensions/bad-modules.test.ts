@@ -147,7 +147,11 @@ for (const failures of sampleOf('LOAD_FAILURES', [quickFailures, { loops }], 1))
         t.match(message, reason);
         if (name === 'loops') continue;
         const alone = ['--extension', join(directory, `${name}.mjs`)];
-        t.match(await builtDqlited([...start, ...alone]), { code: 2, err: reason }, 'and the start');
+        t.match(
+          await builtDqlited([...start, ...alone]),
+          { code: 2, err: reason },
+          'and the start',
+        );
       }
     },
   );
@@ -183,7 +187,8 @@ for (const kind of sampleOf('COMMON_MODULES', ['import', 'entry'], 1)) {
       const commonModule = async (name: string, version: string): Promise<string> => {
         await fileWith(`${name}-outer.cjs`, `module.exports = require('./${name}-inner.cjs');`);
         await fileWith(`${name}-inner.cjs`, `module.exports = '${version}';`);
-        const defining = (value: string) => `(sqlite) => sqlite.function('${name}', () => ${value});`;
+        const defining = (value: string) =>
+          `(sqlite) => sqlite.function('${name}', () => ${value});`;
         if (kind === 'entry')
           return fileWith(`${name}.cjs`, `module.exports = ${defining(`'${version}'`)}`);
         const imported = `import outer from './${name}-outer.cjs';`;

@@ -122,9 +122,7 @@ t.test('through a failover, a lost batch and a restore', options, async (t) => {
     const leader = await cluster.leader();
     const followers = cluster.nodes.filter((node) => node !== leader);
     const doomed = await Promise.all(
-      Array.from({ length: clients }, () =>
-        SqlConnection.open(leader.process.port, 'app', 60_000),
-      ),
+      Array.from({ length: clients }, () => SqlConnection.open(leader.process.port, 'app', 60_000)),
     );
     const reserved = doomed.map(() => insertsOf(random, ++lastId));
     await doomed[0].exec(['BEGIN', ...reserved[0]].join(';'));
