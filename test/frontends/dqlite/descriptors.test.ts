@@ -9,7 +9,6 @@ import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonCommand, daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
 import { freePort, startServer } from '../../support/server-process.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
 
@@ -82,22 +81,17 @@ t.test('a server without descriptors refuses only new clients', onLinux, async (
   t.same(errorLines(server), []);
 });
 
-t.test(
-  "one client's forwarded sessions leave a follower its reserve",
-  nightlyOnly,
-  onLinux,
-  async (t) => {
-    const leader = await daemonFor(t);
-    const follower = await limitedServer(t, ['--id', '2', '--join', leader.address]);
-    const agent = new Agent({ keepAlive: true, maxSockets: 1 });
-    t.teardown(() => agent.destroy());
-    let fewest = limit;
-    // Each database gets its own connection to the leader, which then stays in a pool.
-    for (let i = 0; i < limit; i++) {
-      const response = await http(follower, `/db${i}`, 'CREATE TABLE t (v)', agent);
-      if (!response.startsWith('200')) t.fail(response);
-      fewest = Math.min(fewest, freeDescriptors(follower));
-    }
-    t.ok(fewest > limit / 10, `${fewest} descriptors were left`);
-  },
-);
+t.test("one client's forwarded sessions leave a follower its reserve", onLinux, async (t) => {
+  const leader = await daemonFor(t);
+  const follower = await limitedServer(t, ['--id', '2', '--join', leader.address]);
+  const agent = new Agent({ keepAlive: true, maxSockets: 1 });
+  t.teardown(() => agent.destroy());
+  let fewest = limit;
+  // Each database gets its own connection to the leader, which then stays in a pool.
+  for (let i = 0; i < limit; i++) {
+    const response = await http(follower, `/db${i}`, 'CREATE TABLE t (v)', agent);
+    if (!response.startsWith('200')) t.fail(response);
+    fewest = Math.min(fewest, freeDescriptors(follower));
+  }
+  t.ok(fewest > limit / 10, `${fewest} descriptors were left`);
+});
