@@ -1,15 +1,20 @@
-import { crc32 } from 'node:zlib';
 import { quotedName } from '../../base/sql-names.ts';
 import type { CoreConnection } from '../engines/core.ts';
-import { findTable, ownRows, runOwn } from '../own-sql.ts';
+import { findTable, ownRows, runOwn, type SqlValue } from '../own-sql.ts';
 import type { AffectedTable } from './schema-log.ts';
+
+/** Adds a value and its length to an FNV-1a hash, because a statement cannot wait for xxhash to load. */
+function addValue(sum: number, value: SqlValue): number {
+  const bytes = value instanceof Uint8Array ? value : Buffer.from(String(value));
+  const add = (hash: number, byte: number): number => Math.imul(hash ^ byte, 0x01000193);
+  return bytes.reduce(add, add(sum, bytes.length));
+}
 
 /** Returns a checksum of each row's values, in ascending order. */
 export function checksumsOf(connection: CoreConnection, table: string): Uint32Array {
   const sums: number[] = [];
   ownRows(connection, `SELECT * FROM main.${quotedName(table)}`, [], (row) => {
-    const parts = row.map((value) => (value instanceof Uint8Array ? crc32(value) : String(value)));
-    sums.push(crc32(parts.join('\0')));
+    sums.push(row.reduce(addValue, 0x811c9dc5));
   });
   return Uint32Array.from(sums).sort();
 }
