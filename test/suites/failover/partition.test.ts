@@ -14,7 +14,7 @@ import { untilAcknowledged } from '../../support/unknown-outcome.ts';
 import { until } from '../../support/until.ts';
 
 const skip = namespacesMissing() ?? false;
-/** It takes five servers for the leader and a follower to be a minority. */
+/** A leader and one follower are a minority only in a cluster of five. */
 const size = numberSetting('PARTITION_SERVERS', { short: 3, full: 3, nightly: 5 });
 
 t.test(`a leader that is cut off, in a cluster of ${size}`, { skip }, async (t) => {

@@ -111,7 +111,7 @@ const names = new Set([
     .map(([value]) => value.split(' ')[1]),
   ...(await (await short.open()).query('PRAGMA pragma_list')).split(' '),
 ]);
-/** One in this many pragmas is compared, unless PRAGMAS selects some. */
+/** The sampling interval of the pragmas, unless PRAGMAS selects some. */
 const pragmaStride = isNightly || selected.source !== '.' ? 1 : 12;
 const chosen = [...names].filter((name, i) => selected.test(name) && i % pragmaStride === 0);
 const programs = chosen.flatMap(programsFor);

@@ -25,7 +25,7 @@ const fixtures = releases().flatMap(({ commit, directory }, at) => {
 });
 /**
  * One fixture of each kind, with the releases in rotation, and the newest of each kind left over.
- * The encrypted archive stands for the plain one too.
+ * The encrypted archive also covers the plain format.
  */
 const telling: typeof fixtures = [];
 for (const fixture of [...fixtures.filter(({ isTurn }) => isTurn), ...fixtures.toReversed()]) {

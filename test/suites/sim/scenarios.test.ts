@@ -6,7 +6,7 @@ import { runSeed } from './run-seed.ts';
 import { scenarios } from './scenarios.ts';
 
 const seeds = numberSetting('SCENARIO_SEEDS', { short: 1, full: 1, nightly: 10 });
-/** One in this many scenarios runs. Neighbors are often alike. */
+/** The sampling interval of the scenarios, since adjacent ones are often alike. */
 const stride = numberSetting('SCENARIO_STRIDE', { short: 9, full: 9, nightly: 1 });
 
 t.setTimeout(300_000 + seeds * 100_000);
