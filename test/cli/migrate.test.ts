@@ -253,6 +253,10 @@ t.test('references follow a rename, and may not follow it into a drop', async (t
   t.match(await migrate('renames', { '2.sql': unrelated }), { code: 0 });
   const parents = `SELECT "table", (SELECT count(*) FROM posts) FROM pragma_foreign_key_list('posts')`;
   t.strictSame(await values('renames', parents), ['people', 2]);
+
+  const removal = `DELETE FROM posts; ${rebuild} DROP TABLE users`;
+  const removed = await migrate('removal', { '1.sql': family, '2.sql': removal });
+  t.match(removed, { code: 0 }, 'no reference follows the rename of a replacement');
 });
 
 t.test('foreign keys are off for a drop alone, and follow the pragmas of the file', async (t) => {

@@ -22,6 +22,7 @@ import {
   checkRenamedParents,
   countOrphans,
   ignoreMismatch,
+  parentsOf,
 } from './orphans.ts';
 import { schemaEditsOf } from './schema-edits.ts';
 import {
@@ -253,9 +254,10 @@ export class Migrator {
       ...(file.checksKeys ? ['remove PRAGMA foreign_key_check'] : []),
     ];
     const wayOut = `${remedies.join(' and ')} to allow this`;
+    const parents = await parentsOf((sql) => this.#query(sql));
     return async () => {
       if (before) checkOrphans(before, await this.#query(countOrphans), cause, wayOut);
-      await checkRenamedParents(file, (sql) => this.#query(sql));
+      await checkRenamedParents(file, parents, (sql) => this.#query(sql));
     };
   }
 

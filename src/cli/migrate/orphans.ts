@@ -8,6 +8,11 @@ import { type SchemaEdit, schemaEditsOf } from './schema-edits.ts';
 const listParents = `SELECT DISTINCT fk."table" FROM main.sqlite_master child,
   pragma_foreign_key_list(child.name, 'main') fk WHERE child.type = 'table'`;
 
+/** Returns the folded names of the tables to which foreign keys refer. */
+export async function parentsOf(query: (sql: string) => Promise<string[][]>): Promise<Set<string>> {
+  return new Set((await query(listParents)).flat().map(foldedName));
+}
+
 /** Says which statement of a file can leave rows without a parent. Returns undefined if none can. */
 export async function causeOfOrphans(
   { keysOffAt, schemaStatements }: Migration,
@@ -17,7 +22,7 @@ export async function causeOfOrphans(
     return `The PRAGMA in line ${keysOffAt} turns foreign keys off, so no ON DELETE or ON UPDATE action runs`;
   const isDrop = ({ type, verb }: SchemaEdit): boolean => verb === 'drop' && type === 'table';
   if (!schemaEditsOf({ schemaStatements }).some(isDrop)) return undefined;
-  const parents = new Set((await query(listParents)).flat().map(foldedName));
+  const parents = await parentsOf(query);
   for (const statement of schemaStatements) {
     // The file itself may add a reference to the table that it drops, or rename a parent first.
     const tokens = leadingTokens(statement.sql, Number.POSITIVE_INFINITY);
@@ -41,7 +46,7 @@ export type Orphans = readonly (readonly string[])[];
 
 /** Covers both cases, because a file does not show whether its table was meant to come back. */
 const goneTableAdvice =
-  'To rebuild a table, drop the original and rename its replacement in one file, and in that order, since references follow a renamed table. To remove one, first remove the tables or columns that refer to it';
+  'To rebuild a table, drop the original and rename its replacement in one file, and in that order, since references follow a renamed table unless the file begins with PRAGMA foreign_keys=OFF and PRAGMA legacy_alter_table=ON. To remove one, first remove the tables or columns that refer to it';
 
 /**
  * Compares the totals, because a rename moves old orphans from one table to another.
@@ -74,15 +79,19 @@ const listMissingParents = `SELECT child.name, fk."table" FROM main.sqlite_maste
   pragma_foreign_key_list(child.name, 'main') fk WHERE child.type = 'table'
   AND fk."table" COLLATE NOCASE NOT IN (SELECT name FROM main.sqlite_master)`;
 
-/** @throws Failure if a foreign key, even that of an empty table, has followed a rename into a drop */
+/**
+ * @param parentsBefore see `parentsOf`
+ * @throws Failure if a foreign key, even that of an empty table, has followed a rename into a drop
+ */
 export async function checkRenamedParents(
   file: Migration,
+  parentsBefore: ReadonlySet<string>,
   query: (sql: string) => Promise<string[][]>,
 ): Promise<void> {
   if (file.keysOffAt !== undefined) return;
   const names = schemaEditsOf(file).flatMap(({ rename }) => (rename?.column ? [] : rename?.to));
   for (const [child, parent = ''] of await query(listMissingParents)) {
-    if (!names.includes(foldedName(parent))) continue;
+    if (!names.includes(foldedName(parent)) || parentsBefore.has(foldedName(parent))) continue;
     const problem = `afterwards, ${child} refers to the table ${parent}, which is gone`;
     throw new Failure(`FOREIGN KEY constraint failed: ${problem}. ${goneTableAdvice}`);
   }
