@@ -31,6 +31,10 @@ export class Ledger {
     return { ref, write, acknowledge };
   }
 
+  forget(database: string): void {
+    this.#databases.delete(database);
+  }
+
   /**
    * Returns what is wrong with the refs that a database holds at a time. It must have each write
    * that was acknowledged earlier exactly once, and none that was refused or began later.

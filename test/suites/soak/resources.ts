@@ -91,6 +91,12 @@ export async function usageOf(processId: number): Promise<Partial<Record<Resourc
   }
 }
 
+/** Returns the most memory that a process has had resident, in MiB, or 0 if it has just ended. */
+export async function peakMemoryOf(processId: number): Promise<number> {
+  const status = await readFile(`/proc/${processId}/status`, 'utf8').catch(() => '');
+  return Number(/VmHWM:\s+(\d+) kB/.exec(status)?.[1] ?? 0) / 1024;
+}
+
 /** Returns the space that a directory takes, in MiB. Files may vanish while it is measured. */
 export async function sizeOf(directory: string): Promise<number> {
   let size = 0;

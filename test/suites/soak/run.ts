@@ -55,9 +55,17 @@ const trends = failure ? [] : trendsOf(samples, durationMs);
 const growing = trends.filter(({ grows }) => grows);
 const isJudged = durationMs >= minJudgedMs;
 const failedCalls = [...workload.failures].map(([code, count]) => `${count} ${code}`).join(', ');
+const { createdCount = 0, droppedCount = 0 } = workload.turnover ?? {};
+const peaks = servers.all.map(
+  ({ name }) => `${name} ${servers.peakMemory.get(name).toFixed()} MiB`,
+);
+const memoryTrends = trends.filter(({ resource, grows }) => resource === 'memory' && !grows);
 const summary = [
   `A run of ${minutes(durationMs)} minutes, seed ${seed}, ${databases} small databases, ${marks.length} faults.`,
   `${ledger.acknowledgedCount} acknowledged writes, ${restoreCount} restores. Failed calls: ${failedCalls || 'none'}.`,
+  `${createdCount} tenants with feeds were created, and ${droppedCount} dropped.`,
+  `Peak memory: ${peaks.join(', ')}.`,
+  ...memoryTrends.map((trend) => `Level: memory of ${trend.line}, ${describeTrend(trend)}.`),
   ...growing.map((trend) => `Grows: ${trend.resource} of ${trend.line}, ${describeTrend(trend)}.`),
   verdict(),
 ];

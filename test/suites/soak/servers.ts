@@ -4,7 +4,13 @@ import { Agent } from 'node:https';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { connect, type Database } from '../../../packages/client/src/index.ts';
+import {
+  ClientError,
+  type Cluster,
+  connect,
+  connectCluster,
+  type Database,
+} from '../../../packages/client/src/index.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import type { Status } from '../../../src/observe/status.ts';
 import { settings } from '../../../src/settings/options.ts';
@@ -17,9 +23,15 @@ import { suspend } from '../../support/suspend.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { ask } from '../../support/web-client.ts';
+import { peakMemoryOf } from './resources.ts';
 
 export const faults = ['killed', 'frozen', 'loses its disk'] as const;
 export type Fault = (typeof faults)[number];
+
+/** A fault may fail a call, but it explains no error in SQL or in the protocol. */
+export function isCausedByFault(error: unknown): error is ClientError {
+  return error instanceof ClientError && !['refused', 'misuse', 'protocol'].includes(error.code);
+}
 
 /** How long the cluster may take to have three healthy voters again. */
 const recoveryMinutes = 5;
@@ -38,6 +50,8 @@ export interface Server {
 export class Servers {
   readonly all: readonly Server[];
   readonly archive: string;
+  /** The peak resident memory in MiB of each server's processes that have been killed. */
+  readonly peakMemory = new Map<string, number>();
   readonly #listed: Listed;
   readonly #client: TestCertificate;
   readonly #logs: string;
@@ -81,6 +95,10 @@ export class Servers {
 
   connect(database: string): Promise<Database> {
     return connect({ servers: this.#listed.addresses, database, tls: this.#client.texts });
+  }
+
+  connectCluster(): Promise<Cluster> {
+    return connectCluster({ servers: this.#listed.addresses, tls: this.#client.texts });
   }
 
   /**
@@ -162,6 +180,8 @@ export class Servers {
 
   async #kill(server: Server): Promise<void> {
     const { process, name } = server;
+    const peak = process === undefined ? 0 : await peakMemoryOf(process.processId);
+    this.peakMemory.set(name, Math.max(peak, this.peakMemory.get(name) ?? 0));
     await this.#listed.kill(this.all.indexOf(server));
     appendFileSync(join(this.#logs, `${name}.log`), process?.log() ?? '');
   }

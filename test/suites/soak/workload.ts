@@ -3,9 +3,12 @@ import { shopFile, shopSize } from '../../../bench/lib/shop/database.ts';
 import { ClientError, type Database } from '../../../packages/client/src/index.ts';
 import type { Random } from '../../../src/base/random.ts';
 import type { Ledger } from './ledger.ts';
-import type { Servers } from './servers.ts';
+import { isCausedByFault, type Servers } from './servers.ts';
+import { Turnover } from './turnover.ts';
 
 const initialOrders = 20_000;
+/** The number of tenants that exist at a time, among those that come and go. */
+const passingCount = 100;
 const shopperCount = 4;
 /** The mean pause between two calls of a shopper, and between two visits to small databases. */
 const shopperPauseMs = 100;
@@ -27,7 +30,7 @@ export function refsQuery(database: string): string {
   return `SELECT ref FROM orders WHERE id > ${initialOrders}`;
 }
 
-/** The clients of the shop, of its feed and of the small databases. */
+/** The clients of the shop, of its feed, of the small databases and of the passing tenants. */
 export class Workload {
   /** The refs that the shop's feed has delivered. */
   readonly feed: string[] = [];
@@ -39,6 +42,7 @@ export class Workload {
   readonly failures = new Map<string, number>();
   /** The latencies of the shop's calls. The reader empties this list. */
   readonly latenciesMs: number[] = [];
+  turnover: Turnover | undefined;
   readonly #servers: Servers;
   readonly #ledger: Ledger;
   readonly #random: Random;
@@ -70,6 +74,8 @@ export class Workload {
     const insert = (name: string) => `INSERT INTO notes VALUES ('${writes.get(name).ref}')`;
     await servers.inEach(this.#tenants, (name) => `${createNotes}; ${insert(name)}`);
     for (const { acknowledge } of writes.values()) acknowledge();
+    this.turnover = new Turnover(await servers.connectCluster(), this.#random, passingCount);
+    await this.turnover.prepare();
   }
 
   /** Reads and writes until `signal` is aborted. */
@@ -81,6 +87,7 @@ export class Workload {
     await Promise.all([
       ...Array.from({ length: shopperCount }, () => repeat(shop)),
       repeat(() => this.#visitTenant()),
+      repeat(() => this.turnover.step()),
     ]);
   }
 
@@ -157,11 +164,8 @@ export class Workload {
     }
   }
 
-  /** A fault may fail a call, but it explains no error in SQL or in the protocol. */
   #countFailure(error: unknown): void {
-    if (!(error instanceof ClientError) || ['refused', 'misuse', 'protocol'].includes(error.code)) {
-      throw error;
-    }
+    if (!isCausedByFault(error)) throw error;
     this.failures.set(error.code, (this.failures.get(error.code) ?? 0) + 1);
   }
 }
