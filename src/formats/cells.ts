@@ -2,7 +2,7 @@ import { jsonText } from '../base/json.ts';
 import type { Value } from '../protocol/values.ts';
 import { enclosed, encodedBytes, encodedText, pieceLength, type Text } from './long-text.ts';
 
-/** Reports whether a value is NULL. C dqlite sends NULL in a date column as an empty string. */
+/** Reports whether a value is NULL. C dqlite before 1.18.8 sends a NULL date as an empty one. */
 export function isNull(value: Value): boolean {
   return value.type === 'null' || (value.type === 'iso8601' && value.value === '');
 }

@@ -65,8 +65,8 @@ export const storageClass = { integer: 1, float: 2, text: 3, blob: 4, null: 5 } 
 /**
  * How rows are encoded:
  * - `declared`: a column's declared type affects the wire type of its values, as in C dqlite.
- * - `nullable`: like `declared`, but in a date column, NULL and the empty string keep their own
- *   types. Drivers read an empty date as NULL.
+ * - `nullable`: like `declared`, but the empty string in a date column is sent as text. Drivers read
+ *   an empty date as NULL.
  * - `plain`: the wire type depends only on the storage class.
  * - `described`: like `plain`, but the message also lists the declared types.
  */
@@ -128,7 +128,6 @@ export class RowShape {
       for (const storage of Object.values(storageClass)) {
         this.codes[8 * column + storage] = codeOf(storage, declared);
       }
-      if (format === 'nullable') this.codes[8 * column + storageClass.null] = valueCode.null;
     }
     this.preamble = preamble.takeBytes();
     const { length } = this.preamble;
@@ -346,6 +345,6 @@ function codeOf(storage: number, declared: Declared): number {
     case storageClass.blob:
       return valueCode.blob;
     default:
-      return declared === 'date' ? valueCode.iso8601 : valueCode.null;
+      return valueCode.null;
   }
 }

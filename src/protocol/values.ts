@@ -31,7 +31,7 @@ export const valueTable = {
     code: 5,
     payload: nullWord,
     parameter: 'NULL',
-    row: 'NULL, if 10 does not apply',
+    row: 'NULL',
   },
   unixTime: {
     code: 9,
@@ -43,7 +43,7 @@ export const valueTable = {
     code: 10,
     payload: text,
     parameter: 'text',
-    row: 'TEXT in a column declared DATE, DATETIME or TIMESTAMP; also NULL, as an empty string',
+    row: 'TEXT in a column declared DATE, DATETIME or TIMESTAMP',
   },
   boolean: {
     code: 11,

@@ -43,7 +43,7 @@ t.test(
     const values = "(NULL, NULL), (1, 1700000000123), (2, '2026-01-02'), (0, '')";
     await plain.exec('CREATE TABLE t (b BOOLEAN, d DATETIME)');
     const storageClasses = 'null null, integer integer, integer text, integer text';
-    const declaredTypes = 'null iso8601, boolean unixTime, boolean iso8601, boolean iso8601';
+    const declaredTypes = 'null null, boolean unixTime, boolean iso8601, boolean iso8601';
 
     for (const sql of [
       `INSERT INTO t VALUES ${values} RETURNING b, d`,

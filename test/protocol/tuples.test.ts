@@ -295,13 +295,13 @@ t.test('the type of a value in a row depends on its storage class and its declar
   ];
   t.strictSame(types(5n), dates('integer', 'unixTime', 'boolean'));
   t.strictSame(types('x'), dates('text', 'iso8601', 'text'));
-  t.strictSame(types(null), dates('null', 'iso8601', 'null'));
+  t.strictSame(types(null), dates('null', 'null', 'null'));
   t.strictSame(types(1.5), dates('float', 'float', 'float'));
   t.strictSame(types(Buffer.from('b')), dates('blob', 'blob', 'blob'));
   const plain = RowShape.of(new Rows(...columns)).in('plain');
   t.strictSame(plain, RowShape.of(new Rows(...declared.map((type) => [type] as const))));
   t.strictSame(valuesOf(new Rows(['d', 'DATE'], ['b', 'BOOLEAN'], ['e']), null, null, -1n), [
-    { type: 'iso8601', value: '' },
+    { type: 'null' },
     { type: 'null' },
     { type: 'integer', value: -1n },
   ]);

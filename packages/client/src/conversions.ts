@@ -32,8 +32,8 @@ export function toWire(parameter: Parameter): Value {
 
 /**
  * Converts a wire value to a JavaScript value. A server that does not support
- * `openFlag.plainValues` coerces values to the column's declared type: it sends NULL as 0 in a
- * BOOLEAN column, and as an empty string in a DATE column.
+ * `openFlag.plainValues` coerces values to the column's declared type. C dqlite before 1.18.8 even
+ * sends NULL as 0 in a BOOLEAN column, and as an empty string in a DATE column.
  */
 export function fromWire(value: Value, { declaredTypes, integers }: Reading): ColumnValue {
   // With `declaredTypes`, the result may be a Date or a boolean, which needs a cast. `ColumnValue`

@@ -101,7 +101,7 @@
             (local.set $at (i32.add (local.get $at) (i32.const 8)))
             (br $packed)))
 
-        ;; NULL, or its substitute (an empty date), is a word of zeros.
+        ;; NULL is a word of zeros.
         (if (i32.and (local.get $flags) (i32.const {flags.MEM_Null}))
           (then
             (i64.store (local.get $at) (i64.const 0))

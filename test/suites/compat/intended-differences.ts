@@ -46,7 +46,7 @@ const reasons = {
   freedStatement: 'The id of a finalized statement is treated as an unknown id.',
   nativeType:
     'If the protocol cannot represent a value in the declared type of its column, the value is sent with the type of its storage class.',
-  nullBoolean: 'NULL in a BOOLEAN column is sent as NULL, not as false.',
+  typedNull: 'NULL in a BOOLEAN or date column is sent as NULL, as C dqlite does since 1.18.8.',
   wholeText:
     'A string that contains a NUL character is sent as a blob, so that no part of it is lost.',
   wrongParameters:
@@ -306,8 +306,8 @@ const severalServers: readonly IntendedDifference[] = [
   })),
 ];
 
-function goRows(nullBoolean: string): string {
-  return `ROWS ["id","a","b","d","e","f"] (1:1, 3:hello, 4:x'010203', 10:2024-02-03 04:05:06.789+01:00, 11:1, 2:2.5) (1:2, 5:null, 5:null, 10:, ${nullBoolean}, 5:null) done`;
+function goRows(typedNulls: string): string {
+  return `ROWS ["id","a","b","d","e","f"] (1:1, 3:hello, 4:x'010203', 10:2024-02-03 04:05:06.789+01:00, 11:1, 2:2.5) (1:2, 5:null, 5:null, ${typedNulls}, 5:null) done`;
 }
 
 export const intendedDifferences: readonly IntendedDifference[] = [
@@ -323,14 +323,20 @@ export const intendedDifferences: readonly IntendedDifference[] = [
     file: '03-types',
     case: 'boolean columns',
     ours: 'ROWS ["a","b","c"] (11:1, 1:1, 11:0) (11:0, 1:0, 11:2) (5:null, 5:null, 11:-1) done',
-    why: 'nullBoolean',
+    why: 'typedNull',
+  },
+  {
+    file: '03-types',
+    case: 'date columns',
+    ours: 'ROWS ["a","b","c","d","e","f"] (9:1, 9:2, 9:3, 9:4, 1:5, 1:6) (9:1, 10:2020-01-02, 10:x, 10:, 3:y, 3:z) (5:null, 5:null, 5:null, 5:null, 5:null, 5:null) done',
+    why: 'typedNull',
   },
   {
     file: '20-go-dqlite-v3',
     case: 'QUERY_SQL',
-    recorded: goRows('11:0'),
-    ours: goRows('5:null'),
-    why: 'nullBoolean',
+    recorded: goRows('10:, 11:0'),
+    ours: goRows('5:null, 5:null'),
+    why: 'typedNull',
   },
   ...parameters,
   ...pragmas,
