@@ -99,6 +99,12 @@ export function changesRows(sql: SqlText): boolean {
   return statementKindOf(sql) === 'rows';
 }
 
+/** Returns true for INSERT and REPLACE, the statements that may set `last_insert_rowid()`. */
+export function insertsRows(sql: SqlText): boolean {
+  const keyword = mainKeyword(sql);
+  return keyword === 'INSERT' || keyword === 'REPLACE';
+}
+
 /**
  * Classifies a statement that, inside a transaction that BEGIN has started, neither ends the
  * transaction nor changes a setting. Returns undefined for any other, and for several statements.

@@ -1,6 +1,6 @@
 import { DqliteError, errorTable } from '../../base/errors.ts';
 import { internalHint } from '../../base/sql-hints.ts';
-import { takesLock } from '../../base/sql-kinds.ts';
+import { insertsRows, takesLock } from '../../base/sql-kinds.ts';
 import { type Freshness, newest } from '../../gateway/ports/freshness.ts';
 import { type Frame, Framer } from '../../protocol/framer.ts';
 import { nameOfText } from '../../protocol/kinds.ts';
@@ -17,7 +17,10 @@ import { haveSameCounts, newState, type SessionState } from './session-state.ts'
 /** One batch of result rows. */
 export type Rows = ResponseOf<'describedRows'>['batch'];
 /** The counters of a completed statement, and the session's state after it. */
-export type Ran = ResponseOf<'ran'>;
+export type Ran = ResponseOf<'ran'> & {
+  /** `lastInsertId`, if the statement is an insert that changed a row. */
+  readonly insertedRowid: bigint | undefined;
+};
 /** The description of a compiled statement. */
 export type StatementDetails = ResponseOf<'statementDetails'>;
 
@@ -253,7 +256,9 @@ export class WireSession implements LinkUser {
     this.inTransaction = ran.inTransaction === 1;
     this.#hasLocked = this.inTransaction && (this.#hasLocked || takesLock(sql));
     if (refusal !== undefined) throw refusal.error;
-    return ran;
+    // An unchanged rowid says nothing, because an insert may repeat the previous insert's rowid.
+    const hasInserted = ran.rowsAffected > 0n && insertsRows(sql);
+    return Object.assign(ran, { insertedRowid: hasInserted ? ran.lastInsertId : undefined });
   }
 
   /**
@@ -426,7 +431,7 @@ function hasEnded(): SessionEnded {
   return new SessionEnded('the session has ended');
 }
 
-function ranOf({ lastInsertId, rowsAffected }: ResponseOf<'stepRan'>): Ran {
+function ranOf({ lastInsertId, rowsAffected }: ResponseOf<'stepRan'>): ResponseOf<'ran'> {
   const state = { inTransaction: 1, bound: 0, index: undefined, since: undefined };
   return { kind: 'ran', lastInsertId, rowsAffected, ...state };
 }

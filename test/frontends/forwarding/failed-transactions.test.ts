@@ -126,7 +126,7 @@ for (const [name, open] of Object.entries(frontEnds)) {
       await begin(t, run);
       await conflict();
       for (const sql of ['COMMIT', 'COMMIT', 'END', 'RELEASE s']) {
-        t.equal(await run(sql), 'database is locked', sql);
+        t.match(await run(sql), /^database is locked/, sql);
       }
       t.equal(await run(next), 'ok');
       t.match(await run('COMMIT'), /no transaction is active/);

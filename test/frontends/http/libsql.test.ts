@@ -3,7 +3,7 @@
 import t from 'tap';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor } from '../../support/daemon.ts';
-import { execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
+import { ask, execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
 import { nightlyOnly } from '../../support/settings.ts';
 import { sharedDaemon } from '../../support/shared-servers.ts';
 import { until } from '../../support/until.ts';
@@ -55,6 +55,47 @@ t.test('a statement is answered with columns, exact values and counts', async (t
     rows_read: 1,
     rows_written: 0,
   });
+});
+
+t.test('only an insert reports a rowid, even the same one as the previous insert', async (t) => {
+  const app = stream('rowids');
+  const rowids = {
+    'CREATE TABLE a (v)': null,
+    'CREATE TABLE b (v)': null,
+    'INSERT INTO a (rowid) VALUES (77)': '77',
+    'INSERT INTO b (rowid) VALUES (77)': '77',
+    'UPDATE a SET v = 1': null,
+    'WITH n AS (SELECT 77) REPLACE INTO a (rowid) SELECT * FROM n': '77',
+    'INSERT OR IGNORE INTO a (rowid) VALUES (77)': null,
+    'WITH n AS (SELECT 77) DELETE FROM a WHERE rowid IN n': null,
+  };
+  for (const [sql, rowid] of Object.entries(rowids)) {
+    t.equal((await app.execute(sql)).last_insert_rowid, rowid, sql);
+  }
+  const { body } = await ask(app.url, 'INSERT INTO b VALUES (1); DELETE FROM b');
+  t.strictSame(JSON.parse(body), [
+    { rowsAffected: 1, lastInsertId: 78 },
+    { rowsAffected: 2, lastInsertId: null },
+  ]);
+});
+
+t.test("a lock error has the words that SQLite's and Turso's retry loops look for", async (t) => {
+  const { address } = await daemonFor(t, ['--busy-timeout', '10']);
+  const url = `http://${address}/app`;
+  const [first, second] = [new LibsqlStream(url), new LibsqlStream(url)];
+  await first.execute('CREATE TABLE t (a)');
+  await second.execute('BEGIN CONCURRENT');
+  await second.send(execute('SELECT count(*) FROM t'), execute('INSERT INTO t (rowid) VALUES (7)'));
+  await first.execute('INSERT INTO t VALUES (1)');
+  t.match(await second.send(execute('COMMIT')), [
+    { message: 'database is locked: transaction conflict', code: 'SQLITE_BUSY' },
+  ]);
+  await first.execute('BEGIN IMMEDIATE');
+  await second.send(execute('ROLLBACK'));
+  t.match(await second.send(execute('DELETE FROM t')), [
+    { message: 'database is locked: busy', code: 'SQLITE_BUSY' },
+  ]);
+  await first.execute('ROLLBACK');
 });
 
 t.test('errors have the codes that clients of libSQL know', async (t) => {
@@ -144,6 +185,7 @@ t.test('the steps of a batch run when their conditions hold', async (t) => {
     { type: 'step_begin', step: 4, cols: [{ name: '5' }] },
     { type: 'row', row: [{ type: 'integer', value: '5' }] },
     { type: 'step_end', affected_row_count: 0 },
+    { type: 'replication_index', replication_index: null },
   ]);
 });
 

@@ -70,6 +70,9 @@ export class CursorLines implements StepRunner {
     if (this.#response.destroyed) leave();
     try {
       await runBatch(this.#session, steps, this);
+      // Only HTTP needs a terminator. WebSocket clients get `done`, and reject unknown entries.
+      if (this.#options.firstLine !== undefined)
+        this.#add('{"type":"replication_index","replication_index":null}');
     } catch (error) {
       this.#add(`{"type":"error","error":${this.#errorJson(error)}}`);
     } finally {

@@ -21,8 +21,8 @@ export function rowText(row: Rows['rows'][number]): Text {
 }
 
 /** Encodes a statement's counters as fields of a JSON object. */
-export function countsText({ lastInsertId, rowsAffected }: Ran): string {
-  const rowid = rowsAffected === 0n ? 'null' : `"${lastInsertId}"`;
+export function countsText({ insertedRowid, rowsAffected }: Ran): string {
+  const rowid = insertedRowid === undefined ? 'null' : `"${insertedRowid}"`;
   return `"affected_row_count":${rowsAffected},"last_insert_rowid":${rowid}`;
 }
 

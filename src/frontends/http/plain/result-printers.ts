@@ -62,12 +62,12 @@ class RowsOrCounts implements ResultPrinter {
     return this.#hasNoColumns ? ended.then(() => this.#writeCounts(ran)) : ended;
   }
 
-  async #writeCounts({ lastInsertId, rowsAffected }: Ran): Promise<void> {
+  async #writeCounts({ insertedRowid, rowsAffected }: Ran): Promise<void> {
     const counts: readonly (readonly [string, Value])[] = [
       ['rowsAffected', { type: 'integer', value: rowsAffected }],
       [
         'lastInsertId',
-        rowsAffected > 0n ? { type: 'integer', value: lastInsertId } : { type: 'null' },
+        insertedRowid === undefined ? { type: 'null' } : { type: 'integer', value: insertedRowid },
       ],
     ];
     if (isJson(this.#format)) {

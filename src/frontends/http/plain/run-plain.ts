@@ -24,7 +24,7 @@ export interface PlainRequest {
   readonly size: ResponseSize;
 }
 
-const nothingRan = { rowsAffected: 0n, lastInsertId: 0n } as Ran;
+const nothingRan = { rowsAffected: 0n } as Ran;
 
 /**
  * Runs a request's only statement, and writes its rows or change counts.

@@ -1,3 +1,4 @@
+import { conflictCode } from '../../../base/error-table.ts';
 import { DqliteError, type ErrorName, errorTable } from '../../../base/errors.ts';
 import { baseCode, extendedCode } from '../../../base/sqlite-code-names.ts';
 import {
@@ -59,9 +60,18 @@ export function toClientError(error: unknown, isExtended: boolean): ClientErrorB
   if (!(error instanceof DqliteError)) throw error;
   if (lacksRoom(error)) return { message: error.message, code: 'BUSY' };
   const { wire } = error;
-  const message = shortened(error.message);
+  const message = shortened(error.message) + lockDetail(error);
   const own = codes.get(message) ?? codes.get(message.replace(/: .*/, ''));
   if (own !== undefined) return { message, code: own };
   const extended = extendedCode(wire);
   return { message, code: isExtended ? extended : baseCode(wire), extended_code: extended };
+}
+
+/**
+ * Says why the database is locked. The retry loop that Turso documents looks for "conflict" or
+ * "busy" in the message, whereas other drivers look for SQLite's own words.
+ */
+function lockDetail({ code, wire }: DqliteError): string {
+  if (wire === conflictCode) return ': transaction conflict';
+  return wire === errorTable.busy.wire && (code === 'busy' || code === 'sqlite') ? ': busy' : '';
 }

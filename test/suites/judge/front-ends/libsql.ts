@@ -115,7 +115,7 @@ export class LibsqlFrontEnd implements FrontEnd {
       else if (entry.type === 'step_end') told.push(toldOf(statement, { ...entry, rows }));
       else if (entry.type === 'step_error')
         return [...told, toldOf(statement, undefined, entry.error)];
-      else
+      else if (entry.type !== 'replication_index')
         return [
           ...told,
           { statements: statements.slice(told.length), ...failureOfHttp(entry.error) },
