@@ -140,6 +140,21 @@ t.test('a transaction of libSQL that begins as read cannot write', async (t) => 
   t.equal(await rowsOf(database), '2');
 });
 
+t.test('a batch of libSQL that only reads takes no lock', async (t) => {
+  const database = await open(t);
+  const client = libsqlClient(database);
+  const reads = ['SELECT count(*) FROM t', { sql: 'SELECT ?', args: [7] }];
+  const writer = await database.reserve();
+  t.teardown(() => writer.release());
+  await writer.exec('BEGIN IMMEDIATE; INSERT INTO t VALUES (1)');
+  for (const mode of [undefined, 'deferred']) {
+    t.match(await client.batch(reads, mode), [{ rows: [{ 0: 0 }] }, { rows: [{ 0: 7 }] }]);
+  }
+  const locking = client.batch(reads, 'write');
+  await writer.exec('COMMIT');
+  t.match(await locking, [{ rows: [{ 0: 1 }] }], 'unless its mode is write');
+});
+
 t.test('with one connection the calls are one session', async (t) => {
   for (const options of [{}, { readFrom: 'all' }, { exactlyOnce: true }]) {
     const database = await open(t, { connections: 1, ...options });

@@ -1,4 +1,5 @@
 import type { Database } from './database.ts';
+import { effectsOfText } from './effects.ts';
 import { inTurn } from './in-turn.ts';
 import type { Queries } from './queries.ts';
 import { withSqliteErrors } from './sqlite-error.ts';
@@ -63,8 +64,12 @@ export function libsqlClient(database: Database): LibsqlClient {
     },
     execute: (statement, args) =>
       execute(database, typeof statement === 'string' ? [statement, args] : statement),
-    batch: (statements, mode) =>
-      database.transaction((tx) => executeAll(tx, statements), { readOnly: mode === 'read' }),
+    batch: async (statements, mode) =>
+      database.transaction((tx) => executeAll(tx, statements), {
+        // A batch that may write takes the lock first, so that it cannot conflict halfway.
+        mode: mode !== 'write' && statements.every(onlyReads) ? 'deferred' : 'immediate',
+        readOnly: mode === 'read',
+      }),
     // Migrations rebuild tables, so foreign key enforcement is disabled while they run.
     migrate: (statements) =>
       database.session(async (session) => {
@@ -158,6 +163,10 @@ async function execute(queries: Queries, statement: LibsqlStatement): Promise<Li
   // Make `toJSON` non-enumerable, so that it does not affect programs that compare results by deep
   // equality.
   return Object.defineProperty(result, 'toJSON', { value: toJSON }) as LibsqlResult;
+}
+
+function onlyReads(statement: LibsqlStatement): boolean {
+  return effectsOfText(partsOf(statement).sql).every((effects) => effects.onlyReads);
 }
 
 function partsOf(statement: LibsqlStatement): { sql: string; args: Parameters } {
