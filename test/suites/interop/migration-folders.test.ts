@@ -9,12 +9,14 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
+import { connect } from '../../../packages/client/src/index.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 import { type Files, journalOf, writeFolder } from '../../support/migration-folders.ts';
 import { contentOfFile, sqlite } from '../../support/native-sqlite.ts';
 import { outside } from '../../support/outside.ts';
 import { sampleOf } from '../../support/settings.ts';
+import { blocksOf } from '../docs/page.ts';
 import { goProgramWithC, nodePackages, nodeProject } from './tools.ts';
 
 // The first run installs the tools.
@@ -118,6 +120,9 @@ const tools = {
   },
 };
 
+// Installing blocks the event loop, so it must be over before the first test starts.
+const kit = nodeProject(at('migrations'));
+
 // dbmate is by far the quickest to install.
 for (const name of sampleOf('MIGRATION_TOOLS', ['dbmate', 'drizzle-kit', 'goose'], 1)) {
   const { apply, filesOf, install, record } = tools[name];
@@ -148,3 +153,25 @@ for (const name of sampleOf('MIGRATION_TOOLS', ['dbmate', 'drizzle-kit', 'goose'
     t.equal(sqlite(ours, 'SELECT count(*) FROM posts'), '4\n', 'the rebuild has kept the children');
   });
 }
+
+t.test(
+  "a push with the Drizzle guide's settings keeps our tables",
+  { skip: kit.missing },
+  async (t) => {
+    const database = await connect(`dqlite://${address}/pushed?exactlyOnce=true`);
+    t.teardown(() => database.close());
+    await database.exec('CREATE TABLE dqlited_migrations (a)');
+    const [guide = ''] = blocksOf('docs/guides/drizzle.md', 'Create the tables', 'json');
+    const dbCredentials = { url: `http://${address}/pushed/` };
+    const config = { ...JSON.parse(guide), schema: 'schema.mjs', dbCredentials };
+    writeFolder(base, { 'push.json': JSON.stringify(config) });
+    const program = [process.execPath, 'node_modules/drizzle-kit/bin.cjs'];
+    await run(kit.command, ...program, 'push', '--force', '--config', join(base, 'push.json'));
+    const tables =
+      "SELECT group_concat(name, ' ' ORDER BY name) FROM sqlite_schema WHERE type = 'table'";
+    t.equal(
+      await database.query(tables).value(),
+      'dqlited_migrations dqlited_outcomes posts posts_tags',
+    );
+  },
+);
