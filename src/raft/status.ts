@@ -47,6 +47,10 @@ export interface PeerStatus {
   readonly isWitness: boolean;
   readonly responseMs: number | undefined;
   readonly lacksSpace: boolean;
+  /** Whether the member's responses have had none of the fields that dqlited adds to C dqlite's. */
+  readonly respondsLikeC: boolean;
+  /** Whether the member has yet to acknowledge a snapshot that the leader has tried to send it. */
+  readonly lacksSnapshot: boolean;
 }
 
 export function statusOf(core: Core): RaftStatus {
@@ -84,6 +88,8 @@ function peersOf(core: Core, leader: Leader): PeerStatus[] {
       progress;
     const health = { heardAt, followedAt, lostEntries, responseMs, lacksSpace };
     const state = active.has(id) ? progress.state : 'idle';
-    return [{ id, address, role, isWitness, state, match, next, ...health }];
+    const respondsLikeC = !progress.echoesRounds && !progress.reportsStanding;
+    const catchUp = { respondsLikeC, lacksSnapshot: match < progress.snapshotIndex };
+    return [{ id, address, role, isWitness, state, match, next, ...health, ...catchUp }];
   });
 }

@@ -24,6 +24,8 @@ function peer(id: number, rest: Partial<PeerStatus>): PeerStatus {
     isWitness: false,
     responseMs: 1,
     lacksSpace: false,
+    respondsLikeC: false,
+    lacksSnapshot: false,
     ...rest,
   };
 }
@@ -42,7 +44,12 @@ t.test('a member has a problem when its log makes no progress for three election
   t.equal(problem({ heardAt: now, followedAt: recently }), '');
   t.match(problem({ heardAt: longAgo, followedAt: longAgo }), /is not responding/);
   t.match(problem({ ...behind, lacksSpace: true }), /disk is full/);
-  t.match(problem({ ...behind, state: 'snapshot' }), /snapshot/);
+  t.match(problem({ ...behind, state: 'snapshot', lacksSnapshot: true }), /receiving a snapshot/);
+  for (const state of ['snapshot', 'probe'] as const) {
+    const inC = { ...behind, state, respondsLikeC: true };
+    t.match(problem({ ...inC, lacksSnapshot: true }), /C dqlite.* 500 MiB/, state);
+  }
+  t.match(problem({ ...behind, respondsLikeC: true }), /not appending/);
   t.match(problem(behind), /not appending/);
 
   const spare = peer(3, { state: 'idle', role: 'spare' });

@@ -49,10 +49,13 @@ function since(at: Instant, now: Instant): number {
 }
 
 function problemOf(peer: PeerStatus, now: Instant, electionTimeoutMs: number): string {
-  const { followedAt, heardAt, lacksSpace, state } = peer;
+  const { followedAt, heardAt, lacksSnapshot, lacksSpace, respondsLikeC, state } = peer;
   if (now - followedAt < behindAfterTimeouts * electionTimeoutMs) return '';
   if (now - heardAt >= electionTimeoutMs) return 'it is not responding to the leader';
   if (lacksSpace) return 'its disk is full';
+  // C dqlite reports no version, so the leader cannot tell whether the member has this limit.
+  if (lacksSnapshot && respondsLikeC)
+    return 'it needs a snapshot, and runs C dqlite, which since 1.18.7 refuses one over 500 MiB: see "Back to C servers" in docs/operations/migration.md';
   if (state === 'snapshot') return 'it is receiving a snapshot';
   return 'it responds, but is not appending to its log';
 }
