@@ -1,6 +1,8 @@
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
+import { nodeClock } from '../../src/runtime/process/node-clock.ts';
+import { changedLocations } from '../../src/storage/checkpoint/changed-locations.ts';
 import { CheckpointFile } from '../../src/storage/checkpoint/checkpoint-file.ts';
 import {
   checkpointBlockBytes,
@@ -8,7 +10,7 @@ import {
   encodeDirectory,
   tablePages,
 } from '../../src/storage/checkpoint/format.ts';
-import type { Table } from '../../src/storage/checkpoint/generation.ts';
+import { fullEntriesOf, type Table } from '../../src/storage/checkpoint/generation.ts';
 import { NodeDisk } from '../../src/storage/disk/node-disk.ts';
 import { readScattered } from '../../src/storage/disk/read-scattered.ts';
 import { StorageError } from '../../src/storage/errors.ts';
@@ -40,7 +42,7 @@ async function writeScattered(path: string): Promise<readonly Table[]> {
 }
 
 const described = (tables: readonly Table[]): string[] =>
-  tables.map(({ block, checksum, entries }) => `${block} ${checksum} ${entries.join()}`);
+  tables.map((table) => `${table.block} ${table.checksum} ${fullEntriesOf(table).join()}`);
 
 t.test('a start reads each table of a real file to its place', async (t) => {
   const path = join(await temporaryDirectory(t), 'checkpoint');
@@ -61,6 +63,27 @@ t.test('a start reads each table of a real file to its place', async (t) => {
   const refusal = await CheckpointFile.open(disk, path).catch((error: unknown) => error);
   t.ok(refusal instanceof StorageError, 'a damaged table is refused');
   t.match(refusal, { offset: block * checkpointBlockBytes });
+});
+
+t.test('the table of a small database takes room for its pages only', async (t) => {
+  const path = join(await temporaryDirectory(t), 'checkpoint');
+  await CheckpointFile.create(disk, path, `${path}-new`);
+  let file = await CheckpointFile.open(disk, path);
+  const lengths = () => file.generation.databases.get('a')?.tables.map((one) => one.entries.length);
+  for (const [at, pageCount] of [3, 5, 2].entries()) {
+    const before = file.generation;
+    const changed = [{ number: pageCount, content: Buffer.alloc(checkpointBlockBytes, 1) }];
+    await file.write(metaAt(at + 1, 1), [
+      { name: 'a', pageCount, isNew: at === 0, changed: [changed] },
+    ]);
+    t.same(lengths(), [2 * pageCount]);
+    const { replaced } = await changedLocations(before, file.generation, nodeClock);
+    t.equal(replaced.length, pageCount === 2 ? 2 : 0, 'the pages beyond a new end are replaced');
+    await file.close();
+    file = await CheckpointFile.open(disk, path);
+    t.same(lengths(), [2 * pageCount]);
+  }
+  await file.close();
 });
 
 t.test('a read of several parts resumes where the kernel stopped early', async (t) => {

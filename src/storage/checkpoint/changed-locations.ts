@@ -84,8 +84,9 @@ function comparePages(
   { length, pages, replaced }: Found,
 ): number {
   const oldEntries = old?.entries;
+  const count = Math.max(entries.length, oldEntries?.length ?? 0);
   let end = length;
-  for (let at = 0; at < entries.length; at += 2) {
+  for (let at = 0; at < count; at += 2) {
     const block = entries[at] ?? 0;
     const oldBlock = oldEntries?.[at] ?? 0;
     if (block === oldBlock) continue;

@@ -20,7 +20,7 @@ import {
   encodeRoot,
   rootBlocks,
 } from './format.ts';
-import { type Generation, pageLocationOf } from './generation.ts';
+import { fullEntriesOf, type Generation, pageLocationOf } from './generation.ts';
 import { GenerationReader } from './generation-reader.ts';
 import { type DatabaseChange, GenerationWriter } from './generation-writer.ts';
 import { pagesInLastBlocks } from './last-blocks.ts';
@@ -284,8 +284,7 @@ export class CheckpointFile {
     await this.#repair(async () => {
       for (const { tables } of databases.values()) {
         for (const table of tables) {
-          const { buffer, byteLength, byteOffset } = table.entries;
-          const bytes = new Uint8Array(buffer, byteOffset, byteLength);
+          const bytes = new Uint8Array(fullEntriesOf(table).buffer);
           await this.#writing.write(bytes, table.block * checkpointBlockBytes);
         }
       }

@@ -12,10 +12,12 @@ import {
 } from './format.ts';
 import {
   blocksOf,
+  fullEntriesOf,
   type Generation,
   pagesOf,
   type StoredDatabase,
   type Table,
+  trimmed,
 } from './generation.ts';
 
 /** The changes to a database since the last checkpoint. */
@@ -130,8 +132,7 @@ export class GenerationWriter {
     const old = before?.tables ?? [];
     const drafts = new Map<number, TableEntries>();
     const draft = (table: number): TableEntries => {
-      const entries =
-        drafts.get(table) ?? old[table]?.entries.slice() ?? new Uint32Array(2 * tablePages);
+      const entries = drafts.get(table) ?? fullEntriesOf(old[table]);
       drafts.set(table, entries);
       return entries;
     };
@@ -158,7 +159,8 @@ export class GenerationWriter {
         if (this.#isBufferFull()) await this.#settled();
       }
     }
-    return { name, pageCount, tables };
+    // The copy has none of the spare capacity that `push` leaves.
+    return { name, pageCount, tables: tables.slice() };
   }
 
   async *#watched<Change>(
@@ -189,7 +191,7 @@ export class GenerationWriter {
     // The entries are written in native byte order. That assumes a little-endian machine, as
     // running SQLite in WebAssembly already does.
     const bytes = new Uint8Array(entries.buffer, entries.byteOffset, entries.byteLength);
-    return { entries, checksum: this.#checksum(bytes), block: this.#put(bytes) };
+    return trimmed({ entries, checksum: this.#checksum(bytes), block: this.#put(bytes) });
   }
 
   #replaceAll(database: StoredDatabase): void {

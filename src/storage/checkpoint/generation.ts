@@ -3,7 +3,21 @@ import { type BlockLocation, type TableEntries, tablePages } from './format.ts';
 
 /** An immutable page table, which holds the locations of 512 pages of a database. */
 export interface Table extends BlockLocation {
+  /** May end early, in which case the remaining entries are 0. See `trimmed`. */
   readonly entries: TableEntries;
+}
+
+/** Leaves out the unused end of a table, which is nearly all of it in a small database. */
+export function trimmed({ block, checksum, entries }: Table): Table {
+  const length = 2 * Math.ceil((entries.findLastIndex((entry) => entry !== 0) + 1) / 2);
+  return { block, checksum, entries: length < entries.length ? entries.slice(0, length) : entries };
+}
+
+/** Returns a copy of a table's entries as they are stored, at their full length. */
+export function fullEntriesOf(table: Table | undefined): TableEntries {
+  const entries = new Uint32Array(2 * tablePages);
+  if (table !== undefined) entries.set(table.entries);
+  return entries;
 }
 
 /** A database in a checkpoint. Immutable. */

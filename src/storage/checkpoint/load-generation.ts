@@ -18,7 +18,7 @@ import {
   type TableEntries,
   tablePages,
 } from './format.ts';
-import type { Generation, StoredDatabase, Table } from './generation.ts';
+import { type Generation, type StoredDatabase, type Table, trimmed } from './generation.ts';
 
 /** The maximum number of concurrent reads. */
 const readsAtOnce = 8;
@@ -131,11 +131,11 @@ async function readDirectory(from: LoadedFrom, root: RootRecord): Promise<Direct
 class LoadedTable implements Table {
   readonly block: number;
   readonly checksum: number;
-  readonly #memory: SharedArrayBuffer;
+  readonly #memory: ArrayBufferLike;
   readonly #offset: number;
   #entries: TableEntries | undefined;
 
-  constructor({ block, checksum }: BlockLocation, memory: SharedArrayBuffer, offset: number) {
+  constructor({ block, checksum }: BlockLocation, memory: ArrayBufferLike, offset: number) {
     this.block = block;
     this.checksum = checksum;
     this.#memory = memory;
@@ -160,7 +160,9 @@ async function readTables(
   const { name, pageCount } = entry;
   // The entries are read in native byte order. That assumes a little-endian machine, as running
   // SQLite in WebAssembly already does.
-  const memory = new SharedArrayBuffer(entry.tables.length * checkpointBlockBytes);
+  const isSmall = entry.tables.length === 1;
+  const bytes = entry.tables.length * checkpointBlockBytes;
+  const memory = isSmall ? new ArrayBuffer(bytes) : new SharedArrayBuffer(bytes);
   const tables = entry.tables.map(
     (location, at) => new LoadedTable(location, memory, at * checkpointBlockBytes),
   );
@@ -169,6 +171,7 @@ async function readTables(
     for (let run = runs.pop(); run; run = runs.pop()) await readRun(from, run, gap);
   });
   await Promise.all(readers);
+  if (isSmall) return { name, pageCount, tables: tables.map(trimmed) };
   return { name, pageCount, tables, locations: new Uint32Array(memory) };
 }
 
