@@ -172,7 +172,8 @@ export class GroupCommit {
     if (commitDelay === undefined || commitDelay.ms === 0) return false;
     // If the database has reached its limit of uncommitted transactions, the next writer would have
     // to wait for this commit, so do not delay it.
-    if (replica.waitingWriters() < commitDelay.writers || !replica.hasCapacity) return false;
+    if ((replica.waitingWriters?.() ?? 0) < commitDelay.writers || !replica.hasCapacity)
+      return false;
     replica.onCommitNeeded = this.#onCommitNeeded;
     this.#delay ??= clock.after(commitDelay.ms, () => this.#release());
     return true;

@@ -45,7 +45,7 @@ export class Replica {
   /** Called when a session has to wait for another session's transaction to commit. */
   onCommitNeeded: (() => void) | undefined;
   /** Returns the number of sessions waiting for the write lock. Set by the gateway. */
-  waitingWriters = (): number => 0;
+  waitingWriters: (() => number) | undefined;
   readonly #limits: SpeculationLimits;
   #lifetime = new Lifetime();
   #transactions = 0;

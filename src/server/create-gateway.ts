@@ -5,6 +5,7 @@ import type { FeatureHandlers } from '../gateway/requests/handlers.ts';
 import type { SlowStatements } from '../observe/slow-statements.ts';
 import { rateLimited } from '../observe/warnings.ts';
 import { bridgeHandlers } from '../run/server/handlers.ts';
+import { loadNativeAddon } from '../runtime/native/addon.ts';
 import { MemoryReservations } from '../runtime/process/memory-reservations.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { clientPacingBytes } from '../settings/config.ts';
@@ -49,6 +50,7 @@ export function createGateway(deps: DaemonDependencies, modules: GatewayModules)
   const gateway: Gateway = new Gateway({
     handlers: featureHandlers(modules, () => gateway),
     leases: replication.pageServer,
+    restQueue: replication.restQueue,
     driversQuoteStrings: config.doubleQuotedStrings,
     schemaFingerprintOf,
     observe: modules.statistics.observe,
@@ -108,7 +110,9 @@ export function createGateway(deps: DaemonDependencies, modules: GatewayModules)
     ),
     trace: replication.trace,
   });
-  const { clientMemory, memoryQueue } = gateway.shared;
+  const { clientMemory, engine, memoryQueue } = gateway.shared;
+  replication.restQueue.onFreed = () =>
+    engine.releaseFreeMemory((bytes) => loadNativeAddon().addon?.discardMemory(bytes));
   sql.threads.delaysRead = () => clientMemory.delaysRead();
   if (clientMemory.isPaced) {
     const forwarded = new MemoryReservations({

@@ -1,6 +1,7 @@
 import type { MessagePort } from 'node:worker_threads';
 import { archivedEndAfterCrash } from '../admin/offline/archived-end.ts';
 import { labelOf } from '../base/missing-sql.ts';
+import { RestQueue } from '../base/rest-queue.ts';
 import { type StoppableClock, stoppableClock } from '../base/stoppable-clock.ts';
 import type { Trace } from '../base/trace.ts';
 import { Feeds } from '../changes/feed/feeds.ts';
@@ -46,6 +47,7 @@ export interface Replication {
   readonly store: PageStore;
   readonly machine: SqlStateMachine;
   readonly machineClock: StoppableClock;
+  readonly restQueue: RestQueue;
   readonly feeds: Feeds;
   readonly revisions: Revisions;
   readonly pageServer: PageServer;
@@ -122,7 +124,9 @@ export async function createReplication(
     () => members().filter(({ role }) => role === 'voter').length,
   );
   machine.commits.subscribe(revisions);
+  const restQueue = new RestQueue(machineClock);
   const feeds = await Feeds.open({
+    restQueue,
     directory: directory.path,
     retention: { keepMs: config.changesKeep, maxBytes: config.changesMaxSize },
     machine,
@@ -180,6 +184,7 @@ export async function createReplication(
     store,
     machine,
     machineClock,
+    restQueue,
     feeds,
     revisions,
     pageServer: new PageServer(machine, machineClock),

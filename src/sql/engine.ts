@@ -54,6 +54,8 @@ export interface Engine {
    * page store.
    */
   discard(): void;
+  /** Passes the large free blocks of the engine's memory to `release`, which may erase them. */
+  releaseFreeMemory(release: (bytes: Uint8Array) => void): void;
 }
 
 /** One field of a key, as `PRAGMA index_xinfo` reports it. */

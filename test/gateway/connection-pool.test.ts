@@ -1,5 +1,6 @@
 import t from 'tap';
 import { type Random, seededRandom } from '../../src/base/random.ts';
+import { restLimits } from '../../src/base/rest-queue.ts';
 import { type Identity, noRights } from '../../src/gateway/access/access.ts';
 import type { SessionLimits } from '../../src/gateway/ports/limits.ts';
 import { openFlag } from '../../src/protocol/open-flags.ts';
@@ -295,4 +296,68 @@ t.test('after an engine has failed, its idle connections are not used', async (t
   t.equal(harness.gateway.shared.connectionPool.size, 0);
   t.equal(await inSession(harness, 'b', count), '1');
   t.equal(harness.engineFailures.length, 1);
+});
+
+/** Uses enough other databases for those used earlier to rest, and waits until they do. */
+async function rest(harness: Harness): Promise<void> {
+  for (let i = 0; i < restLimits.minAwake; i++)
+    await inSession(harness, `other-${i}`, 'CREATE TABLE IF NOT EXISTS t (a)');
+  await harness.advance(restLimits.shortMs + 2 * restLimits.sweepMs);
+}
+
+t.test('an unused database gives up its connections and locks, but no counts', async (t) => {
+  const harness = new Harness();
+  const { shared } = harness.gateway;
+  for (const name of ['unused', 'locked']) await inSession(harness, name, tables.join(''));
+  await inSession(harness, 'unused', insert);
+  const holder = await harness.open('locked');
+  await holder.exec('BEGIN IMMEDIATE');
+  const unused = harness.machine.replicas.get('unused');
+  const locked = harness.machine.replicas.get('locked');
+  const before = [shared.databaseOf(unused), shared.databaseOf(locked)];
+  const use = { ...shared.useOf(unused) };
+  const pooled = shared.connectionPool.size;
+  await rest(harness);
+  t.same([pooled, shared.connectionPool.take(unused, 'session')], [1, undefined]);
+  t.not(shared.databaseOf(unused), before[0]);
+  t.same(shared.useOf(unused), use);
+  t.equal(shared.databaseOf(locked), before[1], 'an open session keeps the locks');
+  await holder.exec(`${insert}; COMMIT`);
+  await inSession(harness, 'unused', insert);
+  t.equal(await inSession(harness, 'unused', count), '2');
+  t.equal(await inSession(harness, 'locked', count), '1');
+});
+
+t.test('a database stays awake while its last transaction is uncommitted', async (t) => {
+  const harness = new Harness();
+  const { shared } = harness.gateway;
+  await inSession(harness, 'a', tables.join(''));
+  const replica = harness.machine.replicas.get('a');
+  const database = shared.databaseOf(replica);
+  const client = await harness.open('a');
+  harness.consensus.committing = false;
+  client.send(request.execSql(insert));
+  await harness.settle();
+  client.session.close();
+  t.notOk(database.rest());
+  t.equal(shared.databaseOf(replica), database);
+});
+
+t.test('erasing the free memory of an engine harms no connection', async (t) => {
+  const harness = new Harness();
+  const client = await harness.open('a');
+  await client.exec(`${tables.join('')} CREATE TEMP TABLE scratch AS SELECT 42; BEGIN; ${insert}`);
+  const erasedBytes = (): number => {
+    let total = 0;
+    harness.gateway.shared.engine.releaseFreeMemory((bytes) => {
+      total += bytes.fill(0xff).length;
+    });
+    return total;
+  };
+  const first = erasedBytes();
+  t.ok(first > 1024 ** 2);
+  t.equal(erasedBytes(), first, 'the blocks are free again, and the memory has not grown');
+  t.equal(await client.query('SELECT * FROM scratch'), '42');
+  t.equal(await client.query(count), '1');
+  t.equal(await client.query('SELECT length(randomblob(40000000))'), '40000000', 'it can grow');
 });

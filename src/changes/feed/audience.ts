@@ -19,8 +19,9 @@ export class Audience<Shared> {
   /** The highest log index that readers may send to their clients. */
   publishedIndex = 0;
   readonly #end: () => number;
-  readonly #wakers = new Set<() => void>();
-  readonly #shared = new Map<string, Shared>();
+  /** These exist only while there are readers, which most feeds lack. */
+  #wakers: Set<() => void> | undefined;
+  #shared: Map<string, Shared> | undefined;
   #shownAt = Number.NEGATIVE_INFINITY;
   #isDue = false;
 
@@ -30,7 +31,7 @@ export class Audience<Shared> {
   }
 
   get size(): number {
-    return this.#wakers.size;
+    return this.#wakers?.size ?? 0;
   }
 
   /**
@@ -38,11 +39,14 @@ export class Audience<Shared> {
    * unregisters the reader.
    */
   join(wake: () => void): () => void {
+    this.#wakers ??= new Set();
     this.#wakers.add(wake);
     this.publishSoon();
     return () => {
-      this.#wakers.delete(wake);
-      if (this.size === 0) this.#shared.clear();
+      this.#wakers?.delete(wake);
+      if (this.size > 0) return;
+      this.#wakers = undefined;
+      this.#shared = undefined;
     };
   }
 
@@ -59,7 +63,8 @@ export class Audience<Shared> {
    * published.
    */
   share(key: string, make: () => Shared): Shared {
-    if (this.size === 1) return make();
+    if (this.size <= 1) return make();
+    this.#shared ??= new Map();
     let shared = this.#shared.get(key);
     if (shared === undefined) {
       if (this.#shared.size >= maxSharedBatches) this.#shared.clear();
@@ -73,7 +78,7 @@ export class Audience<Shared> {
     this.#isDue = false;
     this.#shownAt = performance.now();
     this.publishedIndex = this.#end();
-    this.#shared.clear();
-    for (const wake of this.#wakers) wake();
+    this.#shared?.clear();
+    for (const wake of this.#wakers ?? []) wake();
   }
 }

@@ -1,3 +1,4 @@
+import type { Restable } from '../../base/rest-queue.ts';
 import { textOfName } from '../../protocol/kinds.ts';
 import type { Commit } from '../../replica/commit-stream.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
@@ -17,7 +18,7 @@ export interface FeedDependencies extends Omit<RecorderDependencies, 'onProgress
  * The feed of one database, from the log entry that enables it to the one that disables it or drops
  * the database.
  */
-export class Feed {
+export class Feed implements Restable {
   readonly log: FeedLog;
   readonly recorder: Recorder;
   readonly schemaQueries: SchemaQueries;
@@ -46,6 +47,19 @@ export class Feed {
   /** Whether the feed will receive no more records. */
   get hasEnded(): boolean {
     return this.state === 'ended' || this.state === 'stored';
+  }
+
+  /** Whether the feed needs no maintenance until its next commit or expiry. */
+  get isSettled(): boolean {
+    const { audience, log, recorder, state } = this;
+    const isIdle = state === 'on' ? recorder.isCurrent : this.hasEnded && audience.size === 0;
+    const isFlushed = log.segments.every((segment) => segment.isFlushed);
+    return isIdle && isFlushed && log.gapAfter(log.floor) === undefined;
+  }
+
+  rest(): boolean {
+    this.recorder.rest();
+    return true;
   }
 
   /** Starts an empty feed at the entry that enabled it. */

@@ -1,5 +1,6 @@
 import type { Index } from '../../base/ids.ts';
 import type { Logger } from '../../base/logger.ts';
+import type { RestQueue } from '../../base/rest-queue.ts';
 import { rateLimited } from '../../observe/warnings.ts';
 import { settingsDatabase } from '../../protocol/database-settings.ts';
 import { textOfName } from '../../protocol/kinds.ts';
@@ -11,10 +12,10 @@ import { stepWork, yieldIfSliceExpired } from '../../runtime/slices/time-slice.t
 import type { SchemaQueries } from '../diff/table-definition.ts';
 import { Backfill, type BackfillDependencies } from './backfill.ts';
 import { historyOf } from './cursor.ts';
-import { expire, maxFallbackBytes, type Retention, segmentLimits } from './expiry.ts';
+import { Expiry, maxFallbackBytes, type Retention, segmentLimits } from './expiry.ts';
 import { Feed } from './feed.ts';
 import { FeedDirectory, type OpenFeed } from './feed-directory.ts';
-import { FeedLog } from './feed-log.ts';
+import { FeedLog, type SegmentLimits } from './feed-log.ts';
 import { noPiece, type Piece, pieceOf } from './pieces.ts';
 
 export interface FeedsDependencies extends Pick<BackfillDependencies, 'dial' | 'others'> {
@@ -25,6 +26,7 @@ export interface FeedsDependencies extends Pick<BackfillDependencies, 'dial' | '
   readonly schemaQueries: SchemaQueries;
   /** Returns the cluster name, or undefined if the cluster is unnamed. */
   readonly cluster: () => Promise<string | undefined>;
+  readonly restQueue: RestQueue;
   readonly logger: Logger;
 }
 
@@ -43,6 +45,13 @@ export class Feeds implements CommitSubscriber {
   readonly #deps: FeedsDependencies;
   readonly #directory: FeedDirectory;
   readonly #feeds = new Map<string, Feed>();
+  /** The feeds that maintenance visits. Whatever changes a feed must add it. */
+  readonly #unsettled = new Set<Feed>();
+  readonly #expiry: Expiry;
+  readonly #limits: SegmentLimits;
+  #hasFileFailed = false;
+  #restores = 0;
+  #maintenance: Promise<void> | undefined;
   #cluster: string | undefined;
   #upkeep: NodeJS.Timeout | undefined;
 
@@ -51,10 +60,12 @@ export class Feeds implements CommitSubscriber {
     const onFailure = rateLimited((path: string, err: unknown) =>
       deps.logger.warn({ err, path }, 'cannot read or write a change feed file'),
     );
-    const directory = new FeedDirectory(deps.directory, onFailure);
-    const storedFeeds = await directory.load();
-    const feeds = new Feeds(deps, directory);
-    for (const stored of storedFeeds) {
+    const directory = new FeedDirectory(deps.directory, (path, error) => {
+      feeds.#hasFileFailed = true;
+      onFailure(path, error);
+    });
+    const feeds: Feeds = new Feeds(deps, directory);
+    for (const stored of await directory.load()) {
       feeds.#add(stored);
       const pause = yieldIfSliceExpired(stepWork);
       if (pause !== undefined) await pause;
@@ -67,6 +78,8 @@ export class Feeds implements CommitSubscriber {
   private constructor(deps: FeedsDependencies, directory: FeedDirectory) {
     this.#deps = deps;
     this.#directory = directory;
+    this.#expiry = new Expiry(deps.retention);
+    this.#limits = segmentLimits(deps.retention);
     this.backfill = new Backfill({
       dial: deps.dial,
       others: deps.others,
@@ -114,6 +127,7 @@ export class Feeds implements CommitSubscriber {
     const { replicas, settings } = this.#deps.machine;
     const { name } = commit.database;
     const feed = this.#feeds.get(name);
+    if (feed !== undefined) this.#unsettled.add(feed);
     if (name === settingsDatabase)
       for (const one of settings.databasesWithChanged('changes')) this.#switch(one, commit);
     else if (feed?.isOn !== true) this.#switch(name, commit);
@@ -122,8 +136,10 @@ export class Feeds implements CommitSubscriber {
   }
 
   replaced({ index }: EntryName): void {
+    this.#restores++;
     const { replicas, settings } = this.#deps.machine;
     for (const [name, feed] of this.#feeds) {
+      this.#unsettled.add(feed);
       if (feed.isOn && !settings.of(name).changes) feed.end();
     }
     for (const name of settings.databasesWith('changes')) {
@@ -152,7 +168,7 @@ export class Feeds implements CommitSubscriber {
     for (const [name, feed] of this.#feeds) {
       // A snapshot from the leader can drop a database without ending its feed.
       const isOrphan = replicas.get(name)?.replicated !== true && feed.log.oldest !== undefined;
-      if (feed.isOn && isOrphan) feed.end();
+      if (feed.isOn && isOrphan) this.#end(feed);
       if (feed.isOn) continue;
       if (feed.hasEnded && feed.audience.size === 0) this.#forget(feed);
       else busy = name;
@@ -176,6 +192,7 @@ export class Feeds implements CommitSubscriber {
   /** Resolves once all file writes have finished. Call this after Raft has stopped. */
   async stop(): Promise<void> {
     clearInterval(this.#upkeep);
+    await this.#maintenance;
     await this.backfill.stop();
     for (const { recorder } of this.#feeds.values()) await recorder.stop();
     await this.#save();
@@ -187,8 +204,13 @@ export class Feeds implements CommitSubscriber {
     const feed = this.#feeds.get(name);
     if (settings.of(name).changes === (feed?.isOn === true)) return;
     const database = replicas.get(name)?.database;
-    if (feed?.isOn === true) feed.end();
+    if (feed?.isOn === true) this.#end(feed);
     else if (database !== undefined) this.#addEmpty(name).switchOn(commit, database);
+  }
+
+  #end(feed: Feed): void {
+    this.#unsettled.add(feed);
+    feed.end();
   }
 
   /**
@@ -205,7 +227,8 @@ export class Feeds implements CommitSubscriber {
    * invalid.
    */
   #addEmpty(database: string): Feed {
-    void this.#feeds.get(database)?.log.remove();
+    const earlier = this.#feeds.get(database);
+    if (earlier !== undefined) this.#forget(earlier);
     return this.#add({ database, floor: 0, wasDropped: false, segments: [] });
   }
 
@@ -213,7 +236,7 @@ export class Feeds implements CommitSubscriber {
     const { logger, machine, retention, schemaQueries } = this.#deps;
     const database = textOfName(stored.database);
     const feed = new Feed({
-      log: new FeedLog(this.#directory, segmentLimits(retention), stored),
+      log: new FeedLog(this.#directory, this.#limits, stored),
       machine,
       schemaQueries,
       maxFallbackBytes: maxFallbackBytes(retention),
@@ -222,21 +245,51 @@ export class Feeds implements CommitSubscriber {
       ),
     });
     this.#feeds.set(stored.database, feed);
-    this.#upkeep ??= setInterval(() => this.#runMaintenance(), upkeepMs).unref();
+    this.#unsettled.add(feed);
+    this.#upkeep ??= setInterval(() => {
+      this.#maintenance ??= this.#runMaintenance().finally(() => {
+        this.#maintenance = undefined;
+      });
+    }, upkeepMs).unref();
     return feed;
   }
 
-  #runMaintenance(): void {
-    const { machine, retention } = this.#deps;
-    const feeds = [...this.#feeds.values()];
-    for (const { log } of feeds) for (const segment of log.segments) segment.write();
-    // Wait until the databases have been restored, because until then we cannot tell which feeds
-    // are enabled.
-    if (!machine.follows && machine.leadingTerm === undefined) return;
-    const logs = feeds.filter(({ state }) => state !== 'resuming').map(({ log }) => log);
-    expire(logs, retention, Date.now());
-    for (const feed of feeds) if (this.#isObsolete(feed)) this.#forget(feed);
-    this.backfill.fillAll(feeds.filter(({ state }) => state === 'on').map(({ log }) => log));
+  async #runMaintenance(): Promise<void> {
+    // A failed file leaves a gap, also in a feed that was only being read.
+    const feeds = [...(this.#hasFileFailed ? this.#feeds : this.#unsettled).values()];
+    this.#hasFileFailed = false;
+    const restores = this.#restores;
+    for (const feed of feeds) {
+      if (!feed.log.isRemoved) this.#visit(feed);
+      const pause = yieldIfSliceExpired(4 * stepWork);
+      if (pause !== undefined) await pause;
+    }
+    // A feed that has begun to resume since its visit must not expire.
+    if (!this.#knowsFeeds || restores !== this.#restores) return;
+    for (const { database } of this.#expiry.run(Date.now()))
+      this.#visit(this.#feeds.get(database) as Feed);
+    const recording = feeds.filter(({ log, state }) => state === 'on' && !log.isRemoved);
+    this.backfill.fillAll(recording.map(({ log }) => log));
+  }
+
+  /** Until the databases have been restored, we cannot tell which feeds are enabled. */
+  get #knowsFeeds(): boolean {
+    const { follows, leadingTerm } = this.#deps.machine;
+    return follows || leadingTerm !== undefined;
+  }
+
+  #visit(feed: Feed): void {
+    const { log } = feed;
+    this.#unsettled.add(feed);
+    for (const segment of log.segments) segment.write();
+    if (feed.state === 'resuming') this.#expiry.delete(log);
+    else this.#expiry.update(log);
+    if (!this.#knowsFeeds) return;
+    if (this.#isObsolete(feed)) this.#forget(feed);
+    else if (feed.isSettled) {
+      this.#unsettled.delete(feed);
+      this.#deps.restQueue.use(feed);
+    }
   }
 
   /**
@@ -249,7 +302,10 @@ export class Feeds implements CommitSubscriber {
     return !log.wasDropped || exists || log.oldest === undefined;
   }
 
-  #forget({ log }: Feed): void {
+  #forget(feed: Feed): void {
+    const { log } = feed;
+    this.#unsettled.delete(feed);
+    this.#expiry.delete(log);
     this.#feeds.delete(log.database);
     void log.remove();
   }

@@ -40,6 +40,9 @@ export interface EntryTime {
  */
 const backlog = { waitingCommits: 64, steps: 256 };
 
+/** A larger database keeps its cache through a rest, since rebuilding reads all its interior pages. */
+const maxRebuiltPages = 1024;
+
 type Job = Generator<Step, void>;
 
 /**
@@ -49,8 +52,8 @@ type Job = Generator<Step, void>;
  */
 export class Recorder {
   readonly #deps: RecorderDependencies;
-  readonly #finder: ChangeFinder;
-  readonly #jobs: Job[] = [];
+  #finder: ChangeFinder | undefined;
+  #jobs: Job[] = [];
   /**
    * The version of the database as of the last recorded commit, with which the next commit is
    * compared. Undefined while the recorder is paused.
@@ -64,7 +67,6 @@ export class Recorder {
 
   constructor(deps: RecorderDependencies) {
     this.#deps = deps;
-    this.#finder = new ChangeFinder(deps.schemaQueries);
   }
 
   /** Whether the feed contains every commit to this database that the server has applied. */
@@ -133,6 +135,13 @@ export class Recorder {
     }
   }
 
+  /** Drops the cache that speeds up the next comparison. The position in the feed stays. */
+  rest(): void {
+    if (this.#jobs.length > 0) return;
+    this.#jobs = [];
+    if ((this.#base?.pageCount ?? 0) <= maxRebuiltPages) this.#finder = undefined;
+  }
+
   /** Stops the recorder for shutdown, abandoning any queued work. */
   async stop(): Promise<void> {
     this.#isStopped = true;
@@ -155,7 +164,8 @@ export class Recorder {
     const before = this.#base;
     if (before !== undefined) {
       const changed = image.changedSince(before.version);
-      const { maxFallbackBytes } = this.#deps;
+      const { maxFallbackBytes, schemaQueries } = this.#deps;
+      this.#finder ??= new ChangeFinder(schemaQueries);
       yield* this.#write(entry, this.#finder.between(before, image, changed, maxFallbackBytes));
     }
     this.#rebase(image);

@@ -100,6 +100,11 @@ export class Segment implements SegmentState {
     this.#syncedBytes = state.bytes;
   }
 
+  /** Whether all records are in the file, and none remains in memory. */
+  get isFlushed(): boolean {
+    return this.#recent.length === 0;
+  }
+
   get state(): SegmentState {
     const { bytes, file, from, lastIndex, lastMark, lastTimeMs, mark, to } = this;
     return { file, from, to, mark, bytes, lastIndex, lastMark, lastTimeMs };
@@ -245,7 +250,7 @@ export class Segment implements SegmentState {
       this.#recentStart += length;
       count++;
     }
-    this.#recent.splice(0, count);
+    this.#recent = this.#recent.slice(count);
   }
 
   #inOrder(work: (path: string) => Promise<void>): Promise<void> {

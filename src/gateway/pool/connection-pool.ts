@@ -133,6 +133,13 @@ export class ConnectionPool {
     return fits;
   }
 
+  /** Closes the idle connections to one database. */
+  closeIdle(replica: Replica): void {
+    for (const pooled of [...(this.#idle.get(replica) ?? [])])
+      if (this.#byAge.delete(pooled)) pooled.close();
+    this.#idle.delete(replica);
+  }
+
   /** Closes the connections whose database has been dropped or replaced. */
   closeOutdated(): void {
     for (const pooled of [...this.#byAge.keys()])

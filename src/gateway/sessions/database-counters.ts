@@ -16,7 +16,7 @@ export class DatabaseCounters {
    * The number of transactions that failed validation, per table. A conflict is counted against
    * the table used by the statement that gave a different result when it was replayed.
    */
-  readonly conflicts = new Map<string, number>();
+  conflicts: Map<string, number> | undefined;
   #sampled: { readonly at: number; readonly spentMs: number; readonly activity: number };
 
   constructor(now: number) {
@@ -24,6 +24,7 @@ export class DatabaseCounters {
   }
 
   countConflict(table: string): void {
+    this.conflicts ??= new Map();
     const { conflicts } = this;
     const key = conflicts.has(table) || conflicts.size < maxCountedTables ? table : '';
     conflicts.set(key, (conflicts.get(key) ?? 0) + 1);

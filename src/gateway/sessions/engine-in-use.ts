@@ -27,6 +27,11 @@ export class EngineInUse {
     return this.#engine;
   }
 
+  /** See `Engine.releaseFreeMemory`. */
+  releaseFreeMemory(release: (bytes: Uint8Array) => void): void {
+    this.#engine?.releaseFreeMemory(release);
+  }
+
   /**
    * Reports that a call into `engine` failed with `cause`. Transactions that SQLite has already
    * committed to the page store are not affected.

@@ -3,6 +3,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { DqliteError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
 import type { Lifetime } from '../../base/lifetime.ts';
+import { RestQueue } from '../../base/rest-queue.ts';
 import type { Replica } from '../../replica/replica.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Connection, DropReport } from '../../sql/engine.ts';
@@ -33,7 +34,7 @@ import type { ClientMemory } from './client-memory.ts';
 import { DatabaseCounters } from './database-counters.ts';
 import type { EngineInUse } from './engine-in-use.ts';
 import type { OpenOptions } from './open-options.ts';
-import { SharedDatabase } from './shared-database.ts';
+import { SharedDatabase, type SharedDatabaseDependencies } from './shared-database.ts';
 
 export interface SharedDependencies {
   readonly machine: SqlStateMachine;
@@ -47,6 +48,7 @@ export interface SharedDependencies {
   readonly sqlThreads: SqlThreads;
   /** Ends the sessions that have a database open. */
   readonly endSessionsOn: (database: string, reason: DqliteError) => void;
+  readonly restQueue?: RestQueue;
   readonly leases?: WriteLeases;
   readonly usageMeter?: UsageMeter;
   /** False if not even dqlite drivers may use double-quoted strings by default. */
@@ -146,6 +148,7 @@ export class Shared {
   readonly readConnectionBudget: ReadConnectionBudget;
   readonly times = new RequestTimes();
   readonly #databases = new WeakMap<Replica, SharedDatabase>();
+  readonly #databaseDeps: SharedDatabaseDependencies;
   readonly #counters = new WeakMap<Lifetime, DatabaseCounters>();
 
   constructor(deps: SharedDependencies) {
@@ -196,6 +199,17 @@ export class Shared {
       maxBytes: limits.connectionCacheBytes,
     });
     this.readConnectionBudget = new ReadConnectionBudget(limits, this.connectionPool);
+    this.#databaseDeps = {
+      clock,
+      budget: this.readConnectionBudget,
+      restQueue: deps.restQueue ?? new RestQueue(clock),
+      forget: (replica) => {
+        // No connection may remain, because `statisticsEpoch` starts again from 0.
+        this.connectionPool.closeIdle(replica);
+        this.sqlThreads.closeIdle(replica.database.name);
+        this.#databases.delete(replica);
+      },
+    };
   }
 
   /**
@@ -229,7 +243,7 @@ export class Shared {
   databaseOf(replica: Replica): SharedDatabase {
     let database = this.#databases.get(replica);
     if (database === undefined) {
-      database = new SharedDatabase(replica, this.clock, this.readConnectionBudget);
+      database = new SharedDatabase(replica, this.#databaseDeps);
       this.#databases.set(replica, database);
     }
     return database;

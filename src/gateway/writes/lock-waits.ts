@@ -74,6 +74,11 @@ export class LockWaits {
     return isQuiet && now - this.#activeAt > 2 * periodMs;
   }
 
+  /** Returns true if `recent` has time to report during which a paused holder blocked others. */
+  hasBlockedLately(): boolean {
+    return Object.values(this.recent()?.blockedMs ?? {}).some((ms) => ms > 0);
+  }
+
   /** Returns undefined if nobody has ever written. */
   recent(): WriterTimes | undefined {
     if (this.#current === undefined) return undefined;

@@ -89,6 +89,10 @@ export class WasmEngine implements Engine {
     }
   }
 
+  releaseFreeMemory(release: (bytes: Uint8Array) => void): void {
+    if (!this.broken) this.#core.build.memory.releaseFree(release);
+  }
+
   discard(): void {
     this.#core.discard();
   }

@@ -10,6 +10,9 @@ const pageBytes = 65_536;
  */
 const minStepBytes = 16 * 1024 * 1024;
 
+/** Smaller free blocks hold too few whole pages of the system to be worth releasing. */
+const releasedBlockBytes = [4096, 256, 32].map((kib) => kib * 1024);
+
 /** A build's linear memory, together with SQLite's allocator. */
 export class WasmMemory implements LinearMemory {
   /** The underlying memory, for other WebAssembly modules to import. */
@@ -68,6 +71,24 @@ export class WasmMemory implements LinearMemory {
   free(pointer: number): void {
     assert(this.#free !== undefined, 'the build is instantiated');
     this.#free(pointer);
+  }
+
+  /**
+   * The memory cannot shrink, but its free blocks need not be resident. They are found by allocating
+   * them, which needs no knowledge of the allocator.
+   */
+  releaseFree(release: (bytes: Uint8Array) => void): void {
+    const { mayGrow } = this;
+    this.mayGrow = () => false;
+    const blocks: number[] = [];
+    for (const size of releasedBlockBytes) {
+      for (let at = this.allocate(size); at !== 0; at = this.allocate(size)) {
+        blocks.push(at);
+        release(this.bytes.subarray(at, at + size));
+      }
+    }
+    for (const at of blocks) this.free(at);
+    this.mayGrow = mayGrow;
   }
 
   /** Allocates a C string, which the caller must free. Returns undefined if memory is exhausted. */
