@@ -101,7 +101,7 @@ const imports = {
   'cluster/members/leading':
     'protocol raft gateway/ports gateway/access settings runtime/process cluster/consensus cluster/raft-thread cluster/members/integrity cluster/members/view wire wire/queries',
   console: 'protocol statistics/explain formats observe',
-  embedded: 'runtime/native client wire',
+  embedded: 'runtime/native runtime/process client wire',
   'observe/metrics': 'gateway/ports gateway/access runtime/process cluster/consensus observe',
   'runtime/slices': 'formats',
   'frontends/forwarding':

@@ -1,6 +1,6 @@
 import { withoutSecrets } from '../base/secrets.ts';
 import { keepCompiledCode } from '../runtime/process/compiled-code.ts';
-import { tuneMimalloc } from '../runtime/process/mimalloc.ts';
+import { tuneMimalloc } from '../runtime/process/memory-policy/allocator.ts';
 import { packageVersion } from '../runtime/process/package-version.ts';
 import { exitCode, explain } from './failure.ts';
 import { processTerminal, say, serverTerminal, type Terminal } from './output/terminal.ts';

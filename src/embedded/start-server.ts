@@ -1,4 +1,5 @@
 import { Worker, type WorkerOptions } from 'node:worker_threads';
+import { youngGeneration } from '../runtime/process/memory-policy/sizes.ts';
 import { EmbeddedServer } from './embedded-server.ts';
 import type { LogLine } from './log-line.ts';
 import type { ServerThreadData, TestControls } from './messages.ts';
@@ -70,7 +71,7 @@ export async function startThread(
     // descriptors, Node.js would print a warning each time it closed one that it had not seen
     // opened.
     trackUnmanagedFds: false,
-    resourceLimits: { stackSizeMb: stackMib },
+    resourceLimits: { stackSizeMb: stackMib, ...youngGeneration('main') },
   });
   const abort = (): void => void worker.terminate();
   signal?.addEventListener('abort', abort, { once: true });

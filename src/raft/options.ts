@@ -111,6 +111,8 @@ export interface RaftOptions {
    * evicted, oldest first. They are read back from disk if a follower needs them.
    */
   readonly logMemoryBytes: number;
+  /** The same for the entries that no follower still needs from this server. */
+  readonly baseLogMemoryBytes: number;
   /** How long the leader waits for a response after it has finished sending a snapshot. */
   readonly snapshotTimeoutMs: number;
   /** The maximum payload of one AppendEntries. A larger entry is sent in a message of its own. */
@@ -153,6 +155,7 @@ export function raftOptions(given: Pick<RaftOptions, 'id'> & Partial<RaftOptions
     snapshotTrailingBytes: 128 << 20,
     catchUpBytes: 4 * 1024 ** 3,
     logMemoryBytes: 64 << 20,
+    baseLogMemoryBytes: 64 << 20,
     snapshotTimeoutMs: 30_000,
     maxMessageBytes: 1 << 20,
     maxMessageEntries: 4096,

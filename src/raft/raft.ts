@@ -433,6 +433,18 @@ function settle(core: Core): void {
   takeWhenDue(core);
   if (core.outbox.writes) core.log.writing(core.outbox.nextWrite);
   core.log.release(core.appliedIndex, core.options.logMemoryBytes);
+  core.log.release(lastUnneededIndex(core), core.options.baseLogMemoryBytes);
+}
+
+/** Returns the last index that has been applied, and that this server need not send to anyone. */
+function lastUnneededIndex({ appliedIndex, log, state }: Core): Index {
+  if (state.kind !== 'leader') return appliedIndex;
+  let index = appliedIndex;
+  for (const { id, role } of log.configuration.configuration.servers) {
+    const match = state.progress.get(id)?.match ?? index;
+    if (role !== 'spare' && match < index) index = match;
+  }
+  return index;
 }
 
 function lead(core: Core, leader: Leader): void {

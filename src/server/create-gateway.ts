@@ -5,7 +5,7 @@ import type { FeatureHandlers } from '../gateway/requests/handlers.ts';
 import type { SlowStatements } from '../observe/slow-statements.ts';
 import { rateLimited } from '../observe/warnings.ts';
 import { bridgeHandlers } from '../run/server/handlers.ts';
-import { loadNativeAddon } from '../runtime/native/addon.ts';
+import { discardMemory } from '../runtime/process/memory-policy/allocator.ts';
 import { MemoryReservations } from '../runtime/process/memory-reservations.ts';
 import { nodeClock } from '../runtime/process/node-clock.ts';
 import { clientPacingBytes } from '../settings/config.ts';
@@ -111,8 +111,7 @@ export function createGateway(deps: DaemonDependencies, modules: GatewayModules)
     trace: replication.trace,
   });
   const { clientMemory, engine, memoryQueue } = gateway.shared;
-  replication.restQueue.onFreed = () =>
-    engine.releaseFreeMemory((bytes) => loadNativeAddon().addon?.discardMemory(bytes));
+  replication.restQueue.onFreed = () => engine.releaseFreeMemory(discardMemory);
   sql.threads.delaysRead = () => clientMemory.delaysRead();
   if (clientMemory.isPaced) {
     const forwarded = new MemoryReservations({

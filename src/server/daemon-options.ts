@@ -9,6 +9,11 @@ import { traceOptions } from '../observe/trace-writer.ts';
 import { type QuickTiming, raftOptions } from '../raft/options.ts';
 import { maxTermSkip } from '../raft/terms.ts';
 import type { StateMachineLimits } from '../replica/state-machine-dependencies.ts';
+import {
+  baseLogBytes,
+  basePoolBytes,
+  maxLogBytes,
+} from '../runtime/process/memory-policy/sizes.ts';
 import type { ClientAccess } from '../security/access/client-access.ts';
 import type { ServerTls } from '../security/tls/server-tls.ts';
 import {
@@ -26,16 +31,11 @@ import { memoryForData, snapshotThresholdBytes } from './create-page-store.ts';
 const threadlessBudgetMs = 3000;
 
 /**
- * The amount of log kept in memory. It also bounds the backlog of received entries that are waiting
- * to be written and applied.
- */
-const defaultLogBytes = 64 * 1024 ** 2;
-/**
  * The maximum number of unacknowledged bytes per follower, which is also Raft's default. A memory
  * limit can lower it, but never raises it.
  */
 const maxInflightBytes = 16 * 1024 ** 2;
-/** The amount of log that a witness keeps in memory, instead of `defaultLogBytes`. */
+/** The amount of log that a witness keeps in memory, instead of `maxLogBytes`. */
 const witnessLogBytes = 4 * 1024 ** 2;
 const witnessGarbageBytes = 12 * 1024 ** 2;
 /**
@@ -118,7 +118,7 @@ export function raftThreadOptions(
   const timeoutMs = electionTimeoutMs(config);
   const memory = memoryForData(config);
   const budget = memoryBudget(config);
-  const logBytes = config.witness ? witnessLogBytes : (budget?.logBytes ?? defaultLogBytes);
+  const logBytes = config.witness ? witnessLogBytes : (budget?.logBytes ?? maxLogBytes);
   const raft = raftOptions({
     id: identity.id,
     isWitness: config.witness,
@@ -136,6 +136,7 @@ export function raftThreadOptions(
     snapshotTrailingBytes: config.maxLogSize,
     catchUpBytes: config.maxCatchUpLog,
     logMemoryBytes: logBytes,
+    baseLogMemoryBytes: baseLogBytes,
     ...(budget && { maxInflightBytes: Math.min(logBytes, maxInflightBytes) }),
   });
   return {
@@ -224,6 +225,7 @@ export function sessionLimits(config: Config): SessionLimits {
       (clientPacingBytes(config) ?? Number.POSITIVE_INFINITY) / 4,
     ),
     connectionCacheBytes: config.connectionCache,
+    baseConnectionCacheBytes: basePoolBytes,
     maxReplayBytes: Math.min(
       defaultSessionLimits.maxReplayBytes,
       memoryBudget(config)?.replayBytes ?? Number.POSITIVE_INFINITY,

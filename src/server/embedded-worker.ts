@@ -9,6 +9,7 @@ import type { FromServer, ServerThreadData, ToServer } from '../embedded/message
 import { type LogTarget, ServerLog } from '../observe/server-log.ts';
 import { useTestNetwork } from '../runtime/native/test-network.ts';
 import { threadSocket } from '../runtime/native/thread-socket.ts';
+import { governMemory } from '../runtime/process/memory-policy/collector.ts';
 import { logNodeWarnings } from '../runtime/process/node-warnings.ts';
 import { packageVersion } from '../runtime/process/package-version.ts';
 import { useTestClock } from '../runtime/process/wall-clock.ts';
@@ -51,6 +52,7 @@ async function run(port: MessagePort, { settings, test }: ServerThreadData): Pro
     isEmbedded: true,
     onTransition: ({ leader }) => post({ type: 'leader', address: leader?.address }),
   });
+  governMemory({ isMain: true, version: () => daemon.appliedIndex });
   port.on('message', async (message: ToServer) => {
     if (message.type === 'connect') return daemon.acceptApplication(threadSocket(message.port));
     await daemon.stop();

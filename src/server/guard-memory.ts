@@ -3,8 +3,9 @@ import type { MemoryQueue } from '../gateway/waiting/memory-queue.ts';
 import { rateLimited } from '../observe/warnings.ts';
 import { loadNativeAddon } from '../runtime/native/addon.ts';
 import { system } from '../runtime/native/system.ts';
-import { collectGarbage } from '../runtime/process/idle-garbage.ts';
 import { MemoryGuard } from '../runtime/process/memory-guard.ts';
+import { releaseFreeMemory } from '../runtime/process/memory-policy/allocator.ts';
+import { collectGarbage } from '../runtime/process/memory-policy/collector.ts';
 import { nodeClock, passiveClock } from '../runtime/process/node-clock.ts';
 import { takeDemand } from '../runtime/process/shared-headroom.ts';
 import { enforcedMemoryLimit, memoryBudget } from '../settings/config.ts';
@@ -57,7 +58,7 @@ export function guardMemory(
       await Promise.all([collectGarbage(), isAwaited && raft.reclaim().catch(() => {})]);
       // The thread that produced a large row has finished by now, but its heap still has a copy.
       await threads.retireIdle();
-      addon?.releaseFreeMemory();
+      releaseFreeMemory();
     },
     hasDemand: () => headroom !== undefined && takeDemand(headroom),
     queue: enforcedMemoryLimit(deps) === undefined ? undefined : queue,

@@ -1,18 +1,14 @@
 import type { Logger } from '../base/logger.ts';
 import { createLogger } from '../observe/logging.ts';
-import { loadNativeAddon } from '../runtime/native/addon.ts';
 import { cgroupMemoryLimit } from '../runtime/process/cgroup-memory.ts';
 import { holdCode } from '../runtime/process/compiled-code.ts';
-import { collectWhenIdle } from '../runtime/process/idle-garbage.ts';
+import { tuneMalloc } from '../runtime/process/memory-policy/allocator.ts';
+import { governMemory } from '../runtime/process/memory-policy/collector.ts';
+import { keepYoungHeapSmall } from '../runtime/process/memory-policy/heap-options.ts';
 import { discountInterruptedWait } from '../runtime/process/node-clock.ts';
 import { logNodeWarnings } from '../runtime/process/node-warnings.ts';
 import { type ServiceManager, serviceManager } from '../runtime/process/service-manager.ts';
 import { ShutdownWatchdog } from '../runtime/process/shutdown-watchdog.ts';
-import {
-  collectEarly,
-  keepYoungHeapSmall,
-  keepYoungHeapSmallWithThreads,
-} from '../runtime/process/small-heap.ts';
 import { killProcess } from '../runtime/process/standard-streams.ts';
 import { StartFailure } from '../runtime/process/start-failure.ts';
 import { lowerThreadsOfV8 } from '../runtime/process/v8-priority.ts';
@@ -40,9 +36,6 @@ const watchdogPeriods = 2;
  */
 const closingMs = 40_000;
 
-/** On a small server, larger blocks go back to the OS when freed. Page slabs and log entries are smaller. */
-const maxRetainedBytes = 4 * 1024 ** 2;
-
 /**
  * Runs a server until SIGTERM or SIGINT. An unexpected error is logged and exits the process with
  * code 1. The service manager should then restart the server, which recovers the surviving writes
@@ -54,19 +47,16 @@ export async function runDaemon(given: Config, options: RunOptions): Promise<voi
   holdCode();
   const cgroupMemory = cgroupMemoryLimit();
   const config = { ...given, cgroupMemory };
-  // Trim the native heap, because the C allocator doesn't return freed memory to the OS on its own.
-  const releaseFreeMemory = (): void => void loadNativeAddon().addon?.releaseFreeMemory();
   let running: RestartingDaemon | undefined;
-  collectWhenIdle({ after: releaseFreeMemory, version: () => running?.appliedIndex });
   const maxGarbageBytes = garbageBytes(config);
-  if (maxGarbageBytes !== undefined) {
-    keepYoungHeapSmall();
-    // Keeping the young generation small costs throughput, so do it only if a memory limit was set
-    // explicitly.
-    if (config.memoryLimit !== undefined) keepYoungHeapSmallWithThreads();
-    loadNativeAddon().addon?.limitRetainedMemory(maxRetainedBytes);
-    collectEarly(maxGarbageBytes, releaseFreeMemory);
-  }
+  // Keeping the young generation small for good costs throughput, so that takes an explicit limit.
+  if (maxGarbageBytes !== undefined) keepYoungHeapSmall(config.memoryLimit !== undefined);
+  tuneMalloc();
+  governMemory({
+    garbageBytes: maxGarbageBytes,
+    isMain: true,
+    version: () => running?.appliedIndex,
+  });
   lowerThreadsOfV8();
   const logger = await createLogger(config.logLevel, options.environment);
   logNodeWarnings(logger);

@@ -3,6 +3,7 @@ import { Worker } from 'node:worker_threads';
 import { UsageError } from '../base/errors.ts';
 import type { Logger } from '../base/logger.ts';
 import { system } from '../runtime/native/system.ts';
+import { youngGeneration } from '../runtime/process/memory-policy/sizes.ts';
 import { transferListOf } from '../sql/thread/messages.ts';
 import type { CreateSqlThread } from '../sql/thread/thread-pool.ts';
 import { endUse, newUse } from '../vfs/files/temporary-space.ts';
@@ -25,7 +26,7 @@ function workerStarter(): (workerData: SqlThreadData | TrialData) => Worker {
   const program = isSource
     ? new URL('./sql-worker.ts', import.meta.url)
     : readFileSync(new URL('./sql-worker.cjs', import.meta.url), 'utf8');
-  const resourceLimits = { stackSizeMb: stackMib };
+  const resourceLimits = { stackSizeMb: stackMib, ...youngGeneration('sql') };
   return (workerData) =>
     new Worker(program, { name: 'sql', eval: !isSource, workerData, resourceLimits });
 }

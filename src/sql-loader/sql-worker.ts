@@ -2,8 +2,8 @@ import { type MessagePort, parentPort, workerData } from 'node:worker_threads';
 import { assert } from '../base/assert.ts';
 import { UsageError } from '../base/errors.ts';
 import { system } from '../runtime/native/system.ts';
-import { collectWhenIdle } from '../runtime/process/idle-garbage.ts';
 import { LargeHeapTurn } from '../runtime/process/large-heap-turn.ts';
+import { governMemory } from '../runtime/process/memory-policy/collector.ts';
 import { headroomWaiter, type SharedHeadroom } from '../runtime/process/shared-headroom.ts';
 import type { EngineLimits } from '../sql/engines/limits.ts';
 import { sqlThreadLimits } from '../sql/engines/limits.ts';
@@ -146,7 +146,7 @@ async function run(port: MessagePort, data: SqlThreadData): Promise<void> {
       turn?.end();
     });
   });
-  collectWhenIdle();
+  governMemory();
   post({ type: 'ready' });
 }
 

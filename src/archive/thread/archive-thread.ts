@@ -11,6 +11,7 @@ import {
   type SnapshotRequest,
   unknownKey,
 } from '../../protocol/backup.ts';
+import { youngGeneration } from '../../runtime/process/memory-policy/sizes.ts';
 import { coarseClock } from '../../runtime/process/node-clock.ts';
 import { Channel } from '../../runtime/rpc/channel.ts';
 import { keyFingerprint } from '../format/keyring.ts';
@@ -77,6 +78,7 @@ export class ArchiveThread {
       name: 'archive',
       workerData: data,
       transferList: [data.log],
+      resourceLimits: youngGeneration('archive'),
     });
     this.#channel = new Channel(this.#worker, clock);
     this.#channel.serve(services.mainThread, {

@@ -9,6 +9,8 @@ export interface BufferSizes {
 }
 
 const maxQueueBytes = 64 * 1024 ** 2;
+/** A merge holds several copies of its piece, and a larger piece would save a restore few reads. */
+const maxMergedBytes = 8 * 1024 ** 2;
 
 /**
  * Returns the buffer sizes for a server. Readers of the archive accept pieces of any size, so
@@ -20,6 +22,6 @@ export function bufferSizes(budgetBytes = maxQueueBytes): BufferSizes {
   return {
     queueBytes,
     pieceBytes: queueBytes / 8,
-    mergedBytes: queueBytes / 2,
+    mergedBytes: Math.min(queueBytes / 2, maxMergedBytes),
   };
 }

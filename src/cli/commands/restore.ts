@@ -6,7 +6,7 @@ import { isLocal } from '../../base/address.ts';
 import { UsageError } from '../../base/errors.ts';
 import { shellWord } from '../../base/shell-word.ts';
 import { encryptionText, noKey } from '../../protocol/backup.ts';
-import { collectEarly } from '../../runtime/process/small-heap.ts';
+import { collectEarly } from '../../runtime/process/memory-policy/collector.ts';
 import { settings, variableOf } from '../../settings/options.ts';
 import {
   type ArchiveOptions,

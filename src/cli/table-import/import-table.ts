@@ -3,7 +3,7 @@ import { isUncertain } from '../../admin/leader-access.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { quotedName } from '../../base/sql-names.ts';
 import { counted } from '../../base/trace.ts';
-import { disablePretenuring } from '../../runtime/process/heap-options.ts';
+import { disablePretenuring } from '../../runtime/process/memory-policy/heap-options.ts';
 import { ClientError } from '../../wire/client-error.ts';
 import { errorOfSignal } from '../../wire/deadline.ts';
 import { ProgressBar } from '../output/progress.ts';

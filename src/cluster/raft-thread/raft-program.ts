@@ -1,4 +1,5 @@
 import { MessageChannel, type MessagePort, type Transferable, Worker } from 'node:worker_threads';
+import { youngGeneration } from '../../runtime/process/memory-policy/sizes.ts';
 import type { RaftThreadData } from './services.ts';
 
 /** The worker's entry point: TypeScript when running from source, and the bundle otherwise. */
@@ -52,6 +53,7 @@ function load(): Loading {
     workerData,
     transferList: [port2],
     trackUnmanagedFds: false,
+    resourceLimits: youngGeneration('raft'),
   });
   return { worker, data: port1 };
 }

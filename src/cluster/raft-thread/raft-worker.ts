@@ -13,11 +13,10 @@ import { connectTo } from '../../runtime/native/endpoints.ts';
 import { resolver } from '../../runtime/native/resolver.ts';
 import { system } from '../../runtime/native/system.ts';
 import { keepCompiledCode } from '../../runtime/process/compiled-code.ts';
-import { collectGarbage, collectWhenIdle } from '../../runtime/process/idle-garbage.ts';
+import { collectGarbage, governMemory } from '../../runtime/process/memory-policy/collector.ts';
 import { coarseClock, nodeClock } from '../../runtime/process/node-clock.ts';
 import { keepNodeWarnings, logNodeWarnings } from '../../runtime/process/node-warnings.ts';
 import { randomFromSystem } from '../../runtime/process/raft-random.ts';
-import { collectEarly } from '../../runtime/process/small-heap.ts';
 import { killProcess, standardError } from '../../runtime/process/standard-streams.ts';
 import { watchTurns } from '../../runtime/process/turn-monitor.ts';
 import { Channel } from '../../runtime/rpc/channel.ts';
@@ -341,8 +340,8 @@ async function run(parent: MessagePort, { data: port }: RaftProgramData): Promis
   const loaded = tls === undefined ? undefined : await import('../peers/peer-tls.ts');
   const createTls = tls && loaded && ((events: PeerTlsEvents) => new loaded.PeerTls(tls, events));
   const worker = new RaftWorker(parent, data, createTls);
-  collectWhenIdle({ before: () => worker.rest(), version: () => worker.appliedIndex });
-  if (data.garbageBytes !== undefined) collectEarly(data.garbageBytes);
+  const { garbageBytes } = data;
+  governMemory({ garbageBytes, before: () => worker.rest(), version: () => worker.appliedIndex });
 }
 
 assert(parentPort !== null, 'this file runs as a thread');

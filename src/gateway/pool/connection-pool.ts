@@ -15,6 +15,8 @@ export class PooledConnection {
   /** The statements that clients sent as SQL text. */
   readonly texts: StatementCache;
   readonly repeated: RepeatedStatements;
+  /** Whether the pool has kept this connection before. */
+  wasKept = false;
 
   constructor(
     engine: Engine,
@@ -49,12 +51,17 @@ export interface PoolDependencies {
   readonly caches: StatementCaches;
   /** See `SessionLimits.connectionCacheBytes`. */
   readonly maxBytes: number;
+  /** See `SessionLimits.baseConnectionCacheBytes`. */
+  readonly baseBytes: number;
 }
 
 /**
  * Keeps the SQL connections of all databases warm between sessions, because opening one and parsing
  * its schema costs ten times as much as a read by key. The least recently used connection is closed
  * when the pool is full. The connections of parked sessions share that bound.
+ *
+ * Beyond its base size, the pool grows only for a database that returns after it was displaced. A
+ * pass over many databases therefore leaves it small, and a large working set still fits.
  */
 export class ConnectionPool {
   readonly #deps: PoolDependencies;
@@ -62,6 +69,10 @@ export class ConnectionPool {
   readonly #idle = new WeakMap<Replica, PooledConnection[]>();
   /** Maps each connection to its list in `#idle`, or to the function that ends its parked session. */
   readonly #byAge: LRUCache<PooledConnection, Holder>;
+  /** The total size of the connections that were displaced below the pool's limit. */
+  #displacedBytes = 0;
+  /** That total at the time when a database's connection was displaced. */
+  readonly #displacedAt = new WeakMap<Lifetime, number>();
 
   constructor(deps: PoolDependencies) {
     this.#deps = deps;
@@ -128,6 +139,7 @@ export class ConnectionPool {
   #keep(pooled: PooledConnection, holder: Holder): boolean {
     const size = pooled.connection.memoryBytes();
     const fits = size <= this.#deps.maxBytes;
+    if (fits && !pooled.wasKept) this.#makeRoom(pooled, size);
     if (fits) this.#byAge.set(pooled, holder, { size });
     else close(pooled, holder);
     return fits;
@@ -138,6 +150,23 @@ export class ConnectionPool {
     for (const pooled of [...(this.#idle.get(replica) ?? [])])
       if (this.#byAge.delete(pooled)) pooled.close();
     this.#idle.delete(replica);
+  }
+
+  /** Displaces old connections for a new one, unless a larger pool would have saved opening it. */
+  #makeRoom(pooled: PooledConnection, sizeBytes: number): void {
+    pooled.wasKept = true;
+    const { baseBytes, maxBytes } = this.#deps;
+    const byAge = this.#byAge;
+    const sinceBytes = this.#displacedBytes - (this.#displacedAt.get(pooled.lifetime) ?? -maxBytes);
+    if (sinceBytes < maxBytes) return;
+    const keptBytes = Math.max(baseBytes, byAge.calculatedSize) - sizeBytes;
+    while (byAge.size > 0 && byAge.calculatedSize > keptBytes) {
+      const { lifetime } = byAge.rkeys().next().value as PooledConnection;
+      const bytes = byAge.calculatedSize;
+      byAge.pop();
+      this.#displacedBytes += bytes - byAge.calculatedSize;
+      this.#displacedAt.set(lifetime, this.#displacedBytes);
+    }
   }
 
   /** Closes the connections whose database has been dropped or replaced. */

@@ -82,6 +82,8 @@ export interface SessionLimits {
   readonly statementCacheBytes: number;
   /** The memory for SQL connections that no session is using. 0 disables their reuse. */
   readonly connectionCacheBytes: number;
+  /** The part of it that databases may fill before they have shown that they are used repeatedly. */
+  readonly baseConnectionCacheBytes: number;
   /** The memory in which all open transactions record their statements for a replay. */
   readonly maxReplayBytes: number;
   /**
@@ -135,6 +137,7 @@ export const defaultSessionLimits: SessionLimits = {
   maxStatementsPerSession: 10_000,
   statementCacheBytes: 32 * 1024 * 1024,
   connectionCacheBytes: 256 * 1024 * 1024,
+  baseConnectionCacheBytes: 256 * 1024 * 1024,
   maxReplayBytes: 1024 ** 3,
   maxReadConnectionsPerDatabase: 4,
   maxReadConnections: 64,

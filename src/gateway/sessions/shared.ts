@@ -197,6 +197,7 @@ export class Shared {
     this.connectionPool = new ConnectionPool({
       caches: this.statementCaches,
       maxBytes: limits.connectionCacheBytes,
+      baseBytes: limits.baseConnectionCacheBytes,
     });
     this.readConnectionBudget = new ReadConnectionBudget(limits, this.connectionPool);
     this.#databaseDeps = {

@@ -3,7 +3,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
-import { heapOptions } from '../../../src/runtime/process/heap-options.ts';
+import { heapOptions } from '../../../src/runtime/process/memory-policy/heap-options.ts';
 
 t.test('V8 still has the options for its heap', async (t) => {
   const options = execFileSync(process.execPath, ['--v8-options'], { encoding: 'utf8' });
@@ -12,7 +12,7 @@ t.test('V8 still has the options for its heap', async (t) => {
   }
 });
 
-const sources = join(import.meta.dirname, '../../../src/runtime/process');
+const sources = join(import.meta.dirname, '../../../src/runtime/process/memory-policy');
 
 /**
  * A script that checks that idle garbage collection keeps optimized code, even though no `Request`
@@ -21,7 +21,7 @@ const sources = join(import.meta.dirname, '../../../src/runtime/process');
 const idleServer = `
   import { setTimeout as pause } from 'node:timers/promises';
   import { setHeapOptions } from '${sources}/heap-options.ts';
-  import { collectGarbage } from '${sources}/idle-garbage.ts';
+  import { collectGarbage } from '${sources}/collector.ts';
   class Request { size = 1; }
   const serve = (request) => request.size;
   const load = () => { for (let i = 0; i < 100; i++) serve(new Request()); };
@@ -57,11 +57,10 @@ const serverWithThread = `
   import { once } from 'node:events';
   import { getHeapSpaceStatistics } from 'node:v8';
   import { Worker } from 'node:worker_threads';
-  import * as heap from '${sources}/small-heap.ts';
+  import * as heap from '${sources}/heap-options.ts';
   const youngBytes = () =>
     getHeapSpaceStatistics().find((space) => space.space_name === 'new_space').space_size;
-  heap.keepYoungHeapSmall();
-  heap.keepYoungHeapSmallWithThreads();
+  heap.keepYoungHeapSmall(true);
   await once(new Worker('', { eval: true, execArgv: [] }), 'exit');
   const before = youngBytes();
   const kept = [];

@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { system } from '../../../src/runtime/native/system.ts';
-import { collectWhenIdle } from '../../../src/runtime/process/idle-garbage.ts';
+import { collectWhenIdle } from '../../../src/runtime/process/memory-policy/collector.ts';
 import { coarseClock } from '../../../src/runtime/process/node-clock.ts';
 
 /** Replaces a method. `t.capture` would record a stack trace for each of thousands of calls. */

@@ -1,20 +1,31 @@
 import { performance } from 'node:perf_hooks';
-import { getHeapSpaceStatistics } from 'node:v8';
+import { getHeapStatistics } from 'node:v8';
 import { measureMemory } from 'node:vm';
-import { system } from '../native/system.ts';
-import { checkEvery } from './node-clock.ts';
+import { system } from '../../native/system.ts';
+import { checkEvery, passiveClock } from '../node-clock.ts';
+import { releaseFreeMemory, releaseIfGrown } from './allocator.ts';
+import { adjustHeapGrowth, oldGenerationBytes } from './heap-options.ts';
+import { bufferGarbageBytes } from './sizes.ts';
 
 /** The interval at which a thread checks whether it is idle. */
 const checkIntervalMs = 5000;
 const checksPerMinute = 60_000 / checkIntervalMs;
 /** A thread counts as idle if it works for less than this fraction of the time. */
 const idleShare = 0.02;
+/** Below this fraction, its requests are a trickle, beside which it has time to collect. */
+const trickleShare = 0.2;
+/** A thread works for this many times as long as a collection took before it starts the next one. */
+const workPerCollection = 30;
+/** The interval at which a busy thread checks the memory of its buffers. */
+const bufferCheckMs = 50;
+/** The main thread looks at its heap and at the process's memory in one of this many checks. */
+const checksPerSurvey = 10;
 /**
  * An idle thread runs a garbage collection only if it has been busy for at least this long since
  * its last one. After less work, there is too little garbage to be worth collecting.
  */
 const minWorkMs = 300;
-/** The same while writes keep trickling in, when frequent collections would cost more than they do. */
+/** The same while requests keep trickling in, when frequent collections would cost more than they do. */
 const minTrickleWorkMs = 3000;
 /**
  * The number of idle checks, following a garbage collection, at which the `IdleWork.after` hook is
@@ -45,8 +56,64 @@ export interface IdleWork {
   readonly version?: () => unknown;
 }
 
+/** What a thread tells the policy about itself. */
+export interface ThreadMemory extends Omit<IdleWork, 'after'> {
+  /** See `collectEarly`. Set under a low memory limit. */
+  readonly garbageBytes?: number | undefined;
+  /** Set in the server's main thread, which also looks after the memory that all threads share. */
+  readonly isMain?: boolean;
+}
+
+/** Applies the memory policy to this thread, for as long as it runs. */
+export function governMemory({ garbageBytes, isMain = false, ...work }: ThreadMemory = {}): void {
+  collectWhenIdle({ ...work, ...(isMain && { after: releaseFreeMemory }) });
+  let checks = 0;
+  collectEarly(garbageBytes, (hasCollected) => {
+    if (!isMain) return;
+    if (hasCollected && garbageBytes !== undefined) releaseFreeMemory();
+    if (++checks % checksPerSurvey !== 0) return;
+    adjustHeapGrowth();
+    releaseIfGrown();
+  });
+}
+
 /**
- * Runs a garbage collection each time this thread goes from busy to idle. V8 collects only while a
+ * Collects this thread's garbage whenever its buffers have grown, since V8 hardly counts them.
+ * @param maxNewBytes the growth that triggers a collection at any cost. Without it, a thread whose
+ * collections are slow or frequent leaves them to V8
+ * @param onCheck called after each check, with whether it collected
+ * @returns a function that ends this
+ */
+export function collectEarly(
+  maxNewBytes?: number,
+  onCheck?: (hasCollected: boolean) => void,
+): () => void {
+  let isStopped = false;
+  let minBytes = Number.POSITIVE_INFINITY;
+  let affordableAt = 0;
+  const checkGrowth = async (): Promise<void> => {
+    if (isStopped) return;
+    const bytes = getHeapStatistics().external_memory;
+    minBytes = Math.min(minBytes, bytes);
+    const now = performance.now();
+    const isDue = bytes - minBytes > (maxNewBytes ?? bufferGarbageBytes) && now >= affordableAt;
+    if (isDue) {
+      await collectGarbage();
+      if (maxNewBytes === undefined)
+        affordableAt = now + workPerCollection * (performance.now() - now);
+      minBytes = Number.POSITIVE_INFINITY;
+    }
+    onCheck?.(isDue);
+    passiveClock.after(bufferCheckMs, () => void checkGrowth());
+  };
+  void checkGrowth();
+  return () => {
+    isStopped = true;
+  };
+}
+
+/**
+ * Runs a garbage collection each time this thread goes from busy to idle or to a trickle. V8 collects only while a
  * thread is active. The memory of a dropped database is not freed until every thread that
  * referenced it has collected, so an idle server would hold it forever.
  *
@@ -58,6 +125,7 @@ export function collectWhenIdle(
   heapBytes = oldGenerationBytes,
 ): void {
   let workedMs = 0;
+  let collectionMs = 0;
   /** The number of idle checks since the last collection. */
   let checksSince = callsAfterCollection;
   let needsFollowUp = false;
@@ -73,32 +141,32 @@ export function collectWhenIdle(
     else if (isIdle) unchangedChecks++;
     lastVersion = current;
     if (!isIdle || version === undefined || unchangedChecks === 0) workedMs += busyMs;
-    if (!isIdle) return;
+    if (busyMs >= trickleShare * elapsedMs) return;
     checksSince++;
     if (checksSince <= callsAfterCollection || checksSince % checksPerMinute === 0) after?.();
-    const hasWorked = workedMs >= (unchangedChecks === 0 ? minTrickleWorkMs : minWorkMs);
+    const isTrickle = !isIdle || unchangedChecks === 0;
+    const trickleWorkMs = Math.max(minTrickleWorkMs, workPerCollection * collectionMs);
+    const hasWorked = workedMs >= (isTrickle ? trickleWorkMs : minWorkMs);
     const isFollowUp = needsFollowUp && checksSince >= callsAfterCollection;
     const bytes = heapBytes();
     smallestBytes = Math.min(smallestBytes, bytes);
     const hasGrown =
       unchangedChecks > checksAfterChange && bytes - smallestBytes > maxIdleGrowthBytes;
-    if (!hasWorked && !isFollowUp && !hasGrown && unchangedChecks !== checksAfterChange) return;
+    const hasLeftovers = isFollowUp || hasGrown || unchangedChecks === checksAfterChange;
+    if (!hasWorked && !(isIdle && hasLeftovers)) return;
     before?.();
-    void collectGarbage();
+    measureWork();
+    // The collection is no work that leaves garbage. A large heap would otherwise collect forever.
+    void collectGarbage().then(() => {
+      collectionMs = measureWork().busyMs;
+    });
     needsFollowUp = hasWorked;
     checksSince = 0;
     workedMs = 0;
     smallestBytes = Number.POSITIVE_INFINITY;
     if (hasWorked) unchangedChecks = Number.POSITIVE_INFINITY;
-    measureWork();
   };
   checkEvery(checkIntervalMs, checkIdle);
-}
-
-function oldGenerationBytes(): number {
-  return getHeapSpaceStatistics()
-    .filter(({ space_name: name }) => !name.startsWith('new_'))
-    .reduce((sum, space) => sum + space.space_used_size, 0);
 }
 
 /**
