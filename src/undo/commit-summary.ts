@@ -69,11 +69,28 @@ function renumberedTables(versions: Versions, queries: SchemaQueries): string[] 
     .map(({ name }) => name);
 }
 
-/** Yields the visible changes, with the declared column names of full-text tables. */
+/**
+ * Yields the visible changes, with the declared column names of full-text tables.
+ * @param finder is faster if it has seen the previous commit
+ */
 export function* shownChanges(
   queries: SchemaQueries,
   versions: Versions,
+  finder = new ChangeFinder(queries),
 ): Generator<RowChange | SchemaChange> {
+  let declared: ReturnType<typeof fullTextColumns> | undefined;
+  for (const change of visibleChanges(finder, queries, versions)) {
+    if ('key' in change && change.scope) {
+      declared ??= fullTextColumns(queries, versions);
+      yield { ...change, ...declared.get(change.table) };
+    } else yield change;
+  }
+}
+
+function fullTextColumns(
+  queries: SchemaQueries,
+  versions: Versions,
+): Map<string, Pick<RowChange, 'columns' | 'keyColumns'>> {
   const declared = new Map<string, Pick<RowChange, 'columns' | 'keyColumns'>>();
   for (const pages of [versions.before, versions.after]) {
     for (const entry of schemaOf(pages, queries)) {
@@ -81,9 +98,7 @@ export function* shownChanges(
       if (names) declared.set(entry.name, { columns: ['rowid', ...names], keyColumns: ['rowid'] });
     }
   }
-  for (const change of visibleChanges(new ChangeFinder(queries), queries, versions)) {
-    yield 'key' in change && change.scope ? { ...change, ...declared.get(change.table) } : change;
-  }
+  return declared;
 }
 
 /** Counts a commit's changes to the wanted tables. */

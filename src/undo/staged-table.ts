@@ -156,12 +156,15 @@ export class StagedTable {
       if (!this.#isCompared(column)) return [];
       const matters = `substr(s.mask, ${at + 1}, 1) <> '0'`;
       const same = this.#isSame(`s.n${at}`, column.name, hasMath && zeros.has(column.at));
-      return `(${isKeyless ? `(${matters} OR ${mayBeRenumbered})` : matters} AND NOT ${same})`;
+      const differs = `(${isKeyless ? `(${matters} OR ${mayBeRenumbered})` : matters} AND NOT ${same})`;
+      return { differs, named: `(${quotedText(column.name)}, ${differs})` };
     });
     const isGone = `t.${quotedName(locator[0]?.name ?? '')} IS NULL`;
     const source = `${this.#changes} s LEFT JOIN ${this.#main} t ON ${this.#isSameRow}
-  WHERE s.op <> 'delete' AND ${isUndisputed} AND (${isGone} OR 1 IN (\n    ${differences.join(',\n    ')}))`;
-    return [{ reason: `iif(${isGone}, '${reasons.deleted}', '${reasons.changed}')`, source }];
+  WHERE s.op <> 'delete' AND ${isUndisputed} AND (${isGone} OR 1 IN (\n    ${differences.map(({ differs }) => differs).join(',\n    ')}))`;
+    const names = `SELECT group_concat(column1, ', ') FROM (VALUES\n    ${differences.map(({ named }) => named).join(',\n    ')}) WHERE column2`;
+    const changed = `'${reasons.changed}, in ' || (${names})`;
+    return [{ reason: `iif(${isGone}, '${reasons.deleted}', ${changed})`, source }];
   }
 
   /** Works out the rows to insert. It must follow `compare`. */

@@ -112,7 +112,9 @@ export class TableHistory {
         this.#runs.put(key, rowOfRun(longer), number);
         return;
       }
-      this.#dispute(number, run.new ? reasons[old ? 'changed' : 'deleted'] : reasons.reused);
+      if (run.new && old)
+        this.#disputeChanged(number, (at) => !isSameValue(run.new?.[at], old[at]));
+      else this.#dispute(number, run.new ? reasons.deleted : reasons.reused);
       this.#successors.add(this.#runs.size);
     }
     const run = { commit, hasGap: false, old, new: now, oldRowid: rowid, newRowid: rowid };
@@ -141,8 +143,12 @@ export class TableHistory {
       const deleted = isUndo && deletedAt !== undefined && this.#file.read(deletedAt);
       if (deleted && isSameRow(deleted, now.slice(0, deleted.length))) this.#deleted.delete(number);
       else this.#usurped.set(number, id);
-    } else if (deletedAt === undefined && !isUndo && isRewritten(run, old, now)) {
-      this.#dispute(number, `${reasons.changed} (commit ${id})`);
+    } else if (
+      deletedAt === undefined &&
+      !isUndo &&
+      run.new.some((_, at) => isRewritten(run, old, now, at))
+    ) {
+      this.#disputeChanged(number, (at) => isRewritten(run, old, now, at), ` (commit ${id})`);
     }
     return true;
   }
@@ -197,6 +203,11 @@ export class TableHistory {
     if (this.#usurped.delete(number)) this.#dispute(number, `${recreated} (commit ${id})`);
   }
 
+  #disputeChanged(number: number, hasChanged: (at: number) => boolean, suffix = ''): void {
+    const names = this.table.definition.columnNames.filter((_, at) => hasChanged(at)).join(', ');
+    this.#dispute(number, `${reasons.changed}${names && `, in ${names}`}${suffix}`);
+  }
+
   #dispute(number: number, reason: string): void {
     if (this.#disputed.has(number)) return;
     this.#disputed.add(number);
@@ -239,13 +250,13 @@ export class TableHistory {
   }
 }
 
-/** Returns whether an update has brought back a value that the run had written. */
-function isRewritten(run: Run, old: Row, now: Row): boolean {
-  return (run.new ?? []).some(
-    (value, at) =>
-      (run.hasGap || !isSameValue(value, run.old?.[at])) &&
-      isSameValue(value, now[at]) &&
-      !isSameValue(value, old[at]),
+/** Returns whether an update has brought back the value that the run had written to a column. */
+function isRewritten(run: Run, old: Row, now: Row, at: number): boolean {
+  const value = run.new?.[at];
+  return (
+    (run.hasGap || !isSameValue(value, run.old?.[at])) &&
+    isSameValue(value, now[at]) &&
+    !isSameValue(value, old[at])
   );
 }
 

@@ -72,6 +72,98 @@ t.test(
   },
 );
 
+t.test('history follows one row by its key', async (t) => {
+  const period = await site.period(() =>
+    sql(
+      'keyed',
+      // Statements that arrive together may share a commit.
+      ...`CREATE TABLE users (id INTEGER PRIMARY KEY, name, plan); CREATE TABLE plain (v);
+      CREATE TABLE codes (code TEXT PRIMARY KEY, v); CREATE TABLE mails (mail TEXT PRIMARY KEY COLLATE NOCASE, v);
+      CREATE TABLE pairs (v, b, a, PRIMARY KEY (a, b)) WITHOUT ROWID; CREATE VIRTUAL TABLE search USING fts5 (body);
+      INSERT INTO users VALUES (7, 'ann', 'free'), (9007199254740993, 'big', 0), (9007199254740992, 'bob', 0);
+      UPDATE users SET plan = 'gold'; UPDATE users SET name = 'b' WHERE id > 7;
+      ALTER TABLE users RENAME plan TO tier; CREATE INDEX by_name ON users (name);
+      UPDATE users SET name = 'anne', tier = NULL WHERE id = 7; DROP TABLE users;
+      CREATE TABLE users (id PRIMARY KEY, age); INSERT INTO users VALUES (7, 30); UPDATE users SET id = 8;
+      INSERT INTO codes VALUES ('007', 1), ('7', 2), ('a,b', 3), ('A,B', 4), ('', 5);
+      INSERT INTO mails VALUES ('Ann@x', 1), ('bob@x', 2); INSERT INTO plain VALUES ('p'), ('q');
+      INSERT INTO pairs VALUES (1, x'0aff', 1.5), (2, 1.5, x'0aff'); INSERT INTO search VALUES ('tea');
+      BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT;
+      CREATE TABLE plain (w); INSERT INTO plain VALUES ('other'), ('owner')`
+        .split(';')
+        .map((one) => `${one.trim()};`),
+    ),
+  );
+  const flags = (table, ...key) => ['--table', table, ...key.flatMap((word) => ['--key', word])];
+  const history = (...more) => dqlited(['history', 'keyed', ...from, ...period, ...more]);
+  const lines = async (table, ...key) =>
+    (await history(...flags(table, ...key))).out.replace(/^\d+ {2}\S+Z {2}/gm, '');
+  t.equal(
+    await lines('Users', '7'),
+    `insert users (id = 7): name = 'ann', plan = 'free'
+update users (id = 7): plan = 'free' -> 'gold'
+alter table users: ALTER TABLE "users" RENAME COLUMN "plan" TO tier
+update users (id = 7): name = 'ann' -> 'anne', tier = 'gold' -> NULL
+drop table users: CREATE TABLE users (id INTEGER PRIMARY KEY, name, tier)
+delete users (id = 7): name = 'anne', tier = NULL
+insert users (id = 7): age = 30
+delete users (id = 7): age = 30
+drop database
+drop table users: CREATE TABLE users (id PRIMARY KEY, age)
+create database
+`,
+  );
+  for (const [[table, ...key], line] of [
+    [['codes', '007'], "insert codes (code = '007'): v = 1"],
+    [['codes', 'a,b'], "insert codes (code = 'a,b'): v = 3"],
+    [['codes', ''], "insert codes (code = ''): v = 5"],
+    [['mails', 'ann@X'], "insert mails (mail = 'Ann@x'): v = 1"],
+    [['pairs', '1.50', "X'0AFF'"], "insert pairs (a = 1.5, b = x'0aff'): v = 1"],
+    [['search', '1'], "insert search (rowid = 1): body = 'tea'"],
+  ] as const)
+    t.equal((await lines(table, ...key)).split('\ndrop database')[0], line);
+  t.equal(
+    await lines('plain', '2'),
+    `insert plain (rowid = 2): v = 'q'
+drop database
+drop table plain: CREATE TABLE plain (v)
+delete plain (rowid = 2): v = 'q'
+create database
+insert plain (rowid = 2): w = 'owner'\n`,
+  );
+  const big = flags('users', '9007199254740993');
+  const [first, second] = await site.history('keyed', ...period, ...big);
+  t.match(first, { time: /Z$/, change: { new: { name: 'big' } } });
+  t.match(second.change, { old: { plan: 0 }, new: { plan: 'gold' } });
+  t.equal(
+    (await history(second.id, ...big)).out,
+    "update users (id = 9007199254740993): plan = 0 -> 'gold'\n",
+  );
+  t.match(await history(...flags('pairs', '1.5')), { code: 2, err: /key of pairs is \(a, b\)/ });
+  t.match(await history('--key', '1'), { code: 2, err: /needs exactly one --table/ });
+  t.match(await history(...flags('code', '8')), { code: 2, err: /no table "code"/ });
+});
+
+t.test('a refusal names the columns that have changed since', async (t) => {
+  const setup = `CREATE TABLE t (id INTEGER PRIMARY KEY, a, "it's", c, kept);
+    INSERT INTO t (id) VALUES (1), (2), (3)`;
+  const id = await mistaken('named', setup, `UPDATE t SET a = 1, "it's" = 1, c = 1`);
+  await site.period(() =>
+    sql(
+      'named',
+      `UPDATE t SET "it's" = 2, c = 2, kept = 2 WHERE id = 1; UPDATE t SET a = 2 WHERE id = 2;
+      UPDATE t SET c = 2 WHERE id = 3; UPDATE t SET c = 1 WHERE id = 3`,
+    ),
+  );
+  const { code, err } = await undo('named', id, '--yes');
+  t.equal(code, 1);
+  t.strictSame(err.replace(/commit \d+\)/, 'commit N)').match(/^conflict: .*/gm), [
+    "conflict: t (id = 1): the row has changed since, in it's, c",
+    'conflict: t (id = 2): the row has changed since, in a',
+    'conflict: t (id = 3): the row has changed since, in c (commit N)',
+  ]);
+});
+
 t.test('history lists, filters and shows commits', async (t) => {
   const id = await mistaken('listed', shop, 'DELETE FROM users WHERE id < 3');
   const [, end] = (await site.period(async () => {})).slice(2);
@@ -359,7 +451,7 @@ t.test(
     await sql('widened', later, 'UPDATE aliased SET b = 5 WHERE id = 4');
     t.match(await undo('widened', id, '--yes'), {
       code: 1,
-      err: /aliased \(id = 4\): the row has changed since\n.*conflict with 1 row:/,
+      err: /aliased \(id = 4\): the row has changed since, in b\n.*conflict with 1 row:/,
     });
     await sql('widened', 'UPDATE aliased SET b = 2 WHERE id = 4');
     t.match(await undo('widened', id, '--yes'), { code: 0, err: /the default for a, b, c\)/ });

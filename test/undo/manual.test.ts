@@ -51,6 +51,7 @@ t.test('a commit is found and reversed as the page shows', async (t) => {
   );
   const { id } = (await site.commits('app', 'DELETE FROM notes')).at(-1);
   await follow(t, 'Find the commit', () => id);
+  await follow(t, 'Follow one row', () => id);
   await follow(t, 'Reverse it', () => id);
 });
 

@@ -1,4 +1,5 @@
-import type { Command } from 'commander';
+import { type Command, Option } from 'commander';
+import { UsageError } from '../../base/errors.ts';
 import { escapedBreaks } from '../../base/json.ts';
 import { parseTime } from '../../base/quantities.ts';
 import { quotedText } from '../../base/sql-names.ts';
@@ -22,6 +23,8 @@ import {
   summarize,
   tableFilter,
 } from '../../undo/commit-summary.ts';
+import type { Versions } from '../../undo/page-journal.ts';
+import { RowKey } from '../../undo/row-key.ts';
 import { TableNames } from '../../undo/table-names.ts';
 import { withArchiveOrAdvice } from '../archive-options.ts';
 import {
@@ -38,6 +41,7 @@ interface HistoryOptions extends CommitOptions {
   readonly since?: number;
   readonly until?: number;
   readonly minRows?: number;
+  readonly key?: readonly string[];
   readonly json?: boolean;
 }
 
@@ -45,6 +49,7 @@ const defaultPeriodMs = 3_600_000;
 /** Longer values are shortened, except in JSON. */
 const maxShownLength = 60;
 const participles = { insert: 'inserted', update: 'updated', delete: 'deleted' } as const;
+const noChanges: CommitSummary = { schema: [], tables: new Map(), rows: 0 };
 const boundaryTexts = { created: 'create database', dropped: 'drop database' } as const;
 
 /** Adds `dqlited history`, which lists the commits in the archive. */
@@ -66,21 +71,33 @@ export function addHistoryCommand(program: Command, terminal: Terminal): void {
       'list only commits that changed at least this many rows',
       parserOf(integer('N', 0, Number.MAX_SAFE_INTEGER)),
     )
+    .addOption(
+      new Option(
+        '--key <VALUE>',
+        'show the changes to the row of --table with this primary key; repeat it for each column of the key',
+      )
+        .argParser((word, earlier: readonly string[] | undefined) => [...(earlier ?? []), word])
+        .conflicts('minRows'),
+    )
     .option('--json', 'print one JSON object per line')
     .addHelpText(
       'after',
       `
 Examples:
   dqlited history app --from /mnt/backup --since 2h --table orders --min-rows 1000
+  dqlited history app --from /mnt/backup --since 7d --table users --key 42
   dqlited history app 48213 --from /mnt/backup`,
     );
   withArchiveOrAdvice(command).action(
-    (database: string, range: CommitRange | undefined, options: HistoryOptions) =>
-      withCommits(terminal, database, options, (reader) =>
+    (database: string, range: CommitRange | undefined, options: HistoryOptions) => {
+      if (options.key !== undefined && options.table?.length !== 1)
+        throw new UsageError('--key needs exactly one --table, which names the table of the row');
+      return withCommits(terminal, database, options, (reader) =>
         range === undefined
           ? listCommits(terminal, reader, options)
           : showRows(terminal, reader, range, options),
-      ),
+      );
+    },
   );
 }
 
@@ -93,29 +110,43 @@ function parseMoment(text: string): number {
 async function listCommits(
   terminal: Terminal,
   { commits, progress, queries }: CommitReader,
-  { json, minRows = 0, since, table, until }: HistoryOptions,
+  { json, key, minRows = 0, since, table, until }: HistoryOptions,
 ): Promise<void> {
   const sinceMs = since ?? (until ?? Date.now()) - defaultPeriodMs;
   const isWanted = tableFilter(table);
   const names = new TableNames(queries);
+  const row = key && new RowKey(key, queries);
   let [isEmpty, hasDropped] = [true, false];
   await commits.scan(sinceMs, until ?? Number.POSITIVE_INFINITY, () => {
     const finder = new ChangeFinder(queries);
     return (commit, versions) => {
       names.add(versions);
-      const summary = summarize(finder, queries, versions, isWanted);
-      const matches = summary.rows >= minRows && summary.schema.length + summary.tables.size > 0;
+      const summary = row ? noChanges : summarize(finder, queries, versions, isWanted);
+      const changes = row
+        ? [...selected(shownChanges(queries, versions, finder), versions, isWanted, row)]
+        : [];
+      const isListed = summary.rows >= minRows && summary.schema.length + summary.tables.size > 0;
+      const matches = isListed || changes.length > 0;
       // No filter hides where the name passed on, or the commits of two owners would look like one's.
       hasDropped ||= commit.boundary === 'dropped';
       const passesOn = hasDropped && commit.boundary !== undefined;
       if (!matches && !passesOn) return;
       isEmpty &&= !matches;
       progress.end();
-      terminal.out.write(`${json ? commitJson(commit, summary) : commitLine(commit, summary)}\n`);
+      if (isListed || passesOn)
+        terminal.out.write(`${json ? commitJson(commit, summary) : commitLine(commit, summary)}\n`);
+      const head = { id: textOfId(commit), time: new Date(commit.timeMs).toISOString() };
+      for (const change of changes) {
+        const text = json
+          ? changeJson(head, change)
+          : `${head.id}  ${head.time}  ${changeLine(change)}`;
+        for (const piece of typeof text === 'string' ? [text] : text) terminal.out.write(piece);
+      }
     };
   });
   progress.end();
   names.check(table, 'show');
+  row?.check();
   if (isEmpty) say(terminal, `no commit since ${new Date(sinceMs).toISOString()} matches`);
 }
 
@@ -160,22 +191,44 @@ function showRows(
   terminal: Terminal,
   { commits, progress, queries }: CommitReader,
   range: CommitRange,
-  { json, table }: HistoryOptions,
+  { json, key, table }: HistoryOptions,
 ): Promise<void> {
   const isWanted = tableFilter(table);
   const target = { write: (piece: string) => print(terminal, piece) };
-  const opening = `{"id":"${textOfRange(range)}","change":`;
+  const head = { id: textOfRange(range) };
+  const row = key && new RowKey(key, queries);
   return commits.withRange(range, async (effect) => {
     progress.end();
     new TableNames(queries).add(effect).check(table, 'show');
-    for (const change of shownChanges(queries, effect)) {
-      if (!isWanted(change.table)) continue;
-      const line: Text = json
-        ? enclosed(opening, eventJson(change, 'plain'), '}\n')
-        : `${escaped('type' in change ? schemaLine(change) : rowLine(change))}\n`;
-      await writeText(target, line);
-    }
+    for (const change of selected(shownChanges(queries, effect), effect, isWanted, row))
+      await writeText(target, json ? changeJson(head, change) : changeLine(change));
+    row?.check();
   });
+}
+
+/** Yields the changes to some tables, or to one row. To alter or drop a table affects each of its rows. */
+function* selected(
+  changes: Iterable<RowChange | SchemaChange>,
+  versions: Versions,
+  isWanted: (table: string) => boolean,
+  row: RowKey | undefined,
+): Generator<RowChange | SchemaChange> {
+  for (const change of changes) {
+    if ('key' in change) {
+      if (isWanted(change.table) && (row?.matches(change, versions) ?? true)) yield change;
+    } else if (isWanted(change.table) || isWanted(change.oldName ?? change.table)) {
+      if (row === undefined || (change.type === 'table' && change.op !== 'create')) yield change;
+    }
+  }
+}
+
+function changeJson(head: object, change: RowChange | SchemaChange): Text {
+  const opening = `${JSON.stringify(head).slice(0, -1)},"change":`;
+  return enclosed(opening, eventJson(change, 'plain'), '}\n');
+}
+
+function changeLine(change: RowChange | SchemaChange): string {
+  return `${escaped('type' in change ? schemaLine(change) : rowLine(change))}\n`;
 }
 
 function schemaLine({ name, op, sql, statements, type }: SchemaChange): string {
