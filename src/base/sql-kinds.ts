@@ -129,7 +129,7 @@ export function skipExplain(sql: SqlText, offset = 0): SqlLexer {
 }
 
 /** The reserved words that we search for. SQLite never accepts them as unquoted identifiers. */
-type ReservedWord = 'AS' | 'AUTOINCREMENT' | 'CHECK' | 'FROM' | 'RETURNING';
+type ReservedWord = 'AS' | 'AUTOINCREMENT' | 'CHECK' | 'FROM' | 'RETURNING' | 'SELECT';
 
 /**
  * Returns true if the keyword occurs before the first semicolon, outside strings, quoted

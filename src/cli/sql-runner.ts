@@ -96,8 +96,8 @@ export class SqlRunner {
   }
 
   /**
-   * Runs one statement and prints its rows. Returns the row count, or undefined if the statement
-   * cannot return rows.
+   * Runs one statement and prints its rows. Returns the number of rows that it has returned or
+   * changed, or undefined if it can do neither.
    */
   run(
     { effects, sql }: SentStatement,
@@ -106,8 +106,8 @@ export class SqlRunner {
   ): Promise<number | undefined> {
     return this.use(effects, signal, async (connection) => {
       if (effects.returns !== 'none') return print(connection, sql, printer, signal);
-      await connection.exec(sql, [], signal);
-      return undefined;
+      const { rowsAffected } = await connection.exec(sql, [], signal);
+      return effects.changesRows ? Number(rowsAffected) : undefined;
     });
   }
 
@@ -120,6 +120,17 @@ export class SqlRunner {
     const ignore = async (): Promise<void> => {};
     const printer: RowPrinter = { begin: ignore, row: async (row) => take(row), end: ignore };
     await this.run({ sql, effects: effectsOf(sql) }, printer, signal);
+  }
+
+  /** Like `query`, but returns all rows, with each value as a string. */
+  async texts(sql: string, signal: AbortSignal | undefined): Promise<string[][]> {
+    const rows: string[][] = [];
+    await this.query(
+      sql,
+      (row) => void rows.push(row.map((cell) => ('value' in cell ? String(cell.value) : ''))),
+      signal,
+    );
+    return rows;
   }
 
   /**

@@ -14,7 +14,7 @@ import { describeIgnored, readMigrationFolder } from '../migrate/migration-folde
 import { compareNames } from '../migrate/migration-names.ts';
 import { HistoryConflict, type Plan, RefusedFile } from '../migrate/migration-plan.ts';
 import { isDone, Migrator, type MigratorOptions } from '../migrate/migrator.ts';
-import { type Rehearsal, rehearse } from '../migrate/rehearsal.ts';
+import { type Rehearsal, rehearsalsAtOnce, rehearse } from '../migrate/rehearsal.ts';
 import { rehearsalText } from '../migrate/rehearsal-text.ts';
 import { groupedBy, someOf } from '../migrate/some-of.ts';
 import { StepProgress } from '../output/step-progress.ts';
@@ -31,8 +31,6 @@ interface MigrateOptions extends ServersOptions {
 }
 
 const fileTimeoutMs = 3_600_000;
-/** Rehearsals that overlap queue for the leader, and each would report that wait as its own. */
-const rehearsalsAtOnce = 1;
 
 const outcomeTexts: Record<Rehearsal['outcome'], string> = {
   migrates: 'would be migrated',

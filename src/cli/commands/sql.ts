@@ -12,14 +12,17 @@ import { signalOf } from '../../wire/deadline.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import { parserOf, type ServersOptions, withServers } from '../shared-options.ts';
+import type { RunScript } from '../sql/script-rehearsal.ts';
 import { isShellCommand, runShellCommand, shellScript } from '../sql/shell-commands.ts';
 import { ShellOutput } from '../sql/shell-output.ts';
 import { ShellSession } from '../sql/shell-session.ts';
+import { WriteCounts } from '../sql/write-counts.ts';
 import { SqlRunner } from '../sql-runner.ts';
 
 interface SqlOptions extends ServersOptions {
   readonly format: RowFormat;
   readonly each?: boolean;
+  readonly rehearse?: boolean;
 }
 
 const timeoutMs = 60_000;
@@ -46,6 +49,10 @@ export function addSqlCommand(program: Command, terminal: Terminal): void {
       '--each',
       'run on all databases that match the name, in which * is any text, and add the column "database"',
     )
+    .option(
+      '--rehearse',
+      'run on a temporary copy, and report the rows that would change and the data that would be lost',
+    )
     .addOption(
       new Option('--format <FORMAT>', 'the output format')
         .choices(rowFormats)
@@ -59,6 +66,7 @@ Examples:
   dqlited sql app "CREATE TABLE notes (id INTEGER PRIMARY KEY, text TEXT)"
   dqlited sql app "SELECT * FROM notes" --format json
   dqlited sql --each 'tenant-*' "SELECT count(*) FROM notes"
+  dqlited sql app --rehearse < repair.sql
   dqlited sql app .tables
   dqlited sql app .dump > app.sql
   dqlited sql -s 10.0.0.1:9001,10.0.0.2:9001 app < schema.sql
@@ -74,23 +82,42 @@ Examples:
       };
       // A shell may outlast an upgrade, and some dot commands are loaded on demand.
       holdCode();
+      const isShell = words.length === 0 && terminal.in.isTTY === true;
+      if (isShell && (options.each || options.rehearse)) {
+        const flag = options.each ? '--each' : '--rehearse';
+        throw new UsageError(`${flag} has no shell: give the SQL as an argument, or on stdin`);
+      }
       if (options.each) {
-        if (words.length === 0 && terminal.in.isTTY === true)
-          throw new UsageError('--each has no shell: give the SQL as an argument, or on stdin');
         const scripts = words.length === 0 ? [terminal.in] : words.map((word) => [exactly(word)]);
         const { runOnEach } = await import('../sql/each.ts');
         return runOnEach(database, scripts, options, terminal);
       }
-      const runner = new SqlRunner(options.servers, database, options.dial);
-      const output = new ShellOutput(terminal, options.format);
-      const session = new ShellSession(runner, output, options, terminal);
+      const run: RunScript = async (runner, onRan) => {
+        const output = new ShellOutput(terminal, options.format);
+        const session = new ShellSession(runner, output, options, terminal);
+        if (onRan || terminal.out.isTTY) session.writeCounts = new WriteCounts(terminal);
+        session.onRan = onRan;
+        try {
+          await connect(runner, options, terminal);
+          if (isShell) await (await import('../sql/shell.ts')).runShell(session, database);
+          else await runScripts(session, words);
+        } finally {
+          await output.sendTo(undefined);
+        }
+      };
+      let runner: SqlRunner | undefined;
+      const newSession = (): SqlRunner => {
+        runner?.close();
+        runner = new SqlRunner(options.servers, database, options.dial);
+        return runner;
+      };
       try {
-        await connect(runner, options, terminal);
-        if (words.length > 0 || terminal.in.isTTY !== true) await runScripts(session, words);
-        else await (await import('../sql/shell.ts')).runShell(session, database);
+        if (!options.rehearse) return await run(newSession());
+        const { rehearseScript, reportRehearsals } = await import('../sql/script-rehearsal.ts');
+        const rehearsal = await rehearseScript(database, newSession, options.timeout, run);
+        reportRehearsals(terminal, [rehearsal], false);
       } finally {
-        runner.close();
-        await output.sendTo(undefined);
+        runner?.close();
       }
     },
   );

@@ -21,7 +21,9 @@ export function forkSessions(database: string, newSession: NewSession): NewSessi
       if (cause instanceof SqlError && cause.wire === errorTable.unrecognizedSchema.wire)
         throw new Failure('the leader runs C dqlite, which cannot rehearse: transfer leadership');
       if (forked === undefined || !(cause instanceof ClientError)) throw cause;
-      throw new ForkLost(`the rehearsal was cut off: ${cause.message}`, { cause });
+      const isClosed = cause.wire === errorTable.noDatabase.wire;
+      const reason = isClosed ? 'it was idle for too long, or the leader changed' : cause.message;
+      throw new ForkLost(`the rehearsal was cut off: ${reason}`, { cause });
     }
     forked = connection;
     return connection;

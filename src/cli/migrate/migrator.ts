@@ -297,14 +297,8 @@ export class Migrator {
     }
   }
 
-  async #query(sql: string): Promise<string[][]> {
-    const rows: string[][] = [];
-    await this.#runner.query(
-      internalHint + sql,
-      (row) => void rows.push(row.map((cell) => ('value' in cell ? String(cell.value) : ''))),
-      this.#signal,
-    );
-    return rows;
+  #query(sql: string): Promise<string[][]> {
+    return this.#runner.texts(internalHint + sql, this.#signal);
   }
 }
 

@@ -43,6 +43,19 @@ export function rehearsalText(rehearsals: readonly Rehearsal[], isEach: boolean)
     .join('\n');
 }
 
+/** Renders what a script would change and lose in each database, and then its failures. */
+export function scriptRehearsalText(rehearsals: readonly Rehearsal[], isEach: boolean): string {
+  const rows = rehearsals.flatMap(({ changedRows, database, error, lost = [] }) => {
+    const losses = lost.map((loss) => [subjectOf(loss), amountOf([loss])]);
+    const [first = [error === undefined ? 'nothing' : ''], ...rest] = losses;
+    const line = [database, String(changedRows ?? 'see below'), ...first];
+    return [line, ...rest.map((loss) => ['', '', ...loss])];
+  });
+  const failures = rehearsals.map((one) => ({ ...one, lost: [] }));
+  const table = textTable(['DATABASE', 'ROWS CHANGED', 'WOULD BE LOST', 'AMOUNT'], rows);
+  return [table, rehearsalText(failures, isEach)].filter(Boolean).join('\n');
+}
+
 function costText(rehearsals: readonly Rehearsal[], isEach: boolean): string {
   const slowest = rehearsals
     .flatMap((one) => (one.longestLock ? [{ ...one, ...one.longestLock }] : []))

@@ -24,6 +24,8 @@ export interface Rehearsal {
   readonly usedBytes?: BeforeAndAfter<number>;
   /** The number of rows in each table. */
   readonly rows?: BeforeAndAfter<Record<string, number>>;
+  /** Only for `dqlited sql`: the rows that the script would change, as `total_changes()` counts. */
+  readonly changedRows?: number;
   readonly lost?: readonly (LostData | VanishedObject)[];
 }
 
@@ -34,6 +36,8 @@ interface BeforeAndAfter<T> {
 
 type Failed = Pick<Rehearsal, 'error' | 'file' | 'line'>;
 
+/** Rehearsals that overlap queue for the leader, and each would report that wait as its own. */
+export const rehearsalsAtOnce = 1;
 /** How often a rehearsal is begun if failovers keep ending its fork. */
 const maxAttempts = 5;
 

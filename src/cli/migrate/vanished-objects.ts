@@ -7,7 +7,7 @@ export const listObjects = 'SELECT type, name, tbl_name FROM main.sqlite_master 
 
 /** The results of `listObjects` around a file. */
 export interface SchemaChange {
-  readonly file: Migration;
+  readonly file: Pick<Migration, 'name' | 'schemaStatements'>;
   readonly before: readonly (readonly string[])[];
   readonly after: readonly (readonly string[])[];
 }

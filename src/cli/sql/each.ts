@@ -5,10 +5,13 @@ import { type RowFormat, type RowPrinter, rowPrinter } from '../../formats/row-p
 import { signalOf } from '../../wire/deadline.ts';
 import { databasesMatching, forEachDatabase, settingsOf } from '../each-database.ts';
 import { explain } from '../failure.ts';
+import { type Rehearsal, rehearsalsAtOnce } from '../migrate/rehearsal.ts';
 import { rowsTo, say, type Terminal } from '../output/terminal.ts';
 import type { ServersOptions } from '../shared-options.ts';
 import { type Chunks, scriptBytes } from './script-encoding.ts';
 import { ScriptReader, type Statement } from './script-reader.ts';
+import { type RunScript, rehearseScript, reportRehearsals } from './script-rehearsal.ts';
+import { WriteCounts } from './write-counts.ts';
 
 /**
  * Runs scripts on every database that matches a pattern, and prints the rows in the order of the
@@ -18,7 +21,7 @@ import { ScriptReader, type Statement } from './script-reader.ts';
 export async function runOnEach(
   pattern: string,
   scripts: readonly Chunks[],
-  options: ServersOptions & { readonly format: RowFormat },
+  options: ServersOptions & { readonly format: RowFormat; readonly rehearse?: boolean },
   terminal: Terminal,
 ): Promise<void> {
   const statements = await statementsIn(scripts);
@@ -34,6 +37,7 @@ export async function runOnEach(
     table = { header, printer: rowPrinter(options.format, rowsTo(terminal)) };
     await table.printer.begin(['database', ...columns]);
   };
+  const rehearsals: Rehearsal[] = [];
   const failures: string[] = [];
   const fatal: unknown[] = [];
   let lastTurn: Promise<unknown> = Promise.resolve();
@@ -47,28 +51,43 @@ export async function runOnEach(
         row: async (values) => table?.printer.row([{ type: 'text', value: name }, ...values]),
         end: async () => {},
       };
-      const run = async (): Promise<void> => {
-        const runner = newSession();
+      const run: RunScript = async (runner, onRan) => {
+        const isCounted = onRan || terminal.out.isTTY;
+        const counts = isCounted ? new WriteCounts(terminal, `${name}: `) : undefined;
         // A write would bring back a database that has been dropped since it was listed.
         if (writes && (await settingsOf(runner, limit())) === undefined) return;
         for (const statement of statements) {
-          await runner.run(statement, printer, limit()).catch(async (error: unknown) => {
-            if (runner.inTransaction) await runner.rollBack();
-            if (isExpected(error) && statement.line > 1)
-              error.message = `line ${statement.line}: ${error.message}`;
-            throw error;
-          });
+          const rows = await runner
+            .run(statement, printer, limit())
+            .catch(async (error: unknown) => {
+              if (runner.inTransaction) await runner.rollBack();
+              if (isExpected(error) && statement.line > 1)
+                error.message = `line ${statement.line}: ${error.message}`;
+              throw error;
+            });
+          counts?.report(statement, rows);
+          await onRan?.(statement);
         }
       };
-      const ran = run();
+      const ran = options.rehearse
+        ? rehearseScript(name, newSession, options.timeout, run).then(
+            (one) => void rehearsals.push(one),
+          )
+        : run(newSession());
       lastTurn = Promise.allSettled([turn, ran]).then(() => {});
       return ran;
     },
-    (name, error) => failures.push(`${name}: ${explain(error, {}).line}`),
+    (database, cause) => {
+      const { line: error = '' } = explain(cause, {});
+      if (options.rehearse) rehearsals.push({ database, outcome: 'unknown', error });
+      else failures.push(`${database}: ${error}`);
+    },
+    options.rehearse ? rehearsalsAtOnce : undefined,
   ).catch((error: unknown) => fatal.push(error));
   await table?.printer.end();
   for (const failure of failures.sort()) say(terminal, failure);
   if (fatal.length > 0) throw fatal[0];
+  if (options.rehearse) reportRehearsals(terminal, rehearsals, true);
   if (failures.length > 0)
     throw new Failure(`the SQL failed on ${failures.length} of ${names.length} databases`);
 }

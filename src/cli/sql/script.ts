@@ -82,6 +82,7 @@ export class Script {
   #mayWait(statement: Statement): boolean {
     const { row, sql } = statement;
     if (!canBeBatched(statement) || this.#session.hasTimer) return false;
+    if (this.#session.writeCounts?.skips(statement) === false) return false;
     return (row !== undefined || !sql.includes(0)) && (this.#hasWarnedOfEncoding || isUtf8(sql));
   }
 

@@ -4,8 +4,11 @@ import { UsageError } from '../../base/errors.ts';
 import { signalOf } from '../../wire/deadline.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import type { ServersOptions } from '../shared-options.ts';
-import type { SentStatement, SqlRunner } from '../sql-runner.ts';
+import type { SqlRunner } from '../sql-runner.ts';
+import type { Statement } from './script-reader.ts';
+import type { OnRan } from './script-rehearsal.ts';
 import type { ShellOutput } from './shell-output.ts';
+import type { WriteCounts } from './write-counts.ts';
 
 /** The state shared by all statements and dot commands of one `dqlited sql` run. */
 export class ShellSession {
@@ -17,6 +20,9 @@ export class ShellSession {
   readonly openFiles: string[] = [];
   /** Whether a user is typing the statements, in which case row counts are printed. */
   isInteractive = false;
+  /** Set on a terminal, and in a rehearsal. */
+  writeCounts: WriteCounts | undefined;
+  onRan: OnRan | undefined;
   hasTimer = false;
   hasQuit = false;
   /** Aborted by Ctrl-C in the interactive shell. */
@@ -45,17 +51,19 @@ export class ShellSession {
   }
 
   /** Runs one statement and prints its rows. */
-  async run(statement: SentStatement): Promise<void> {
+  async run(statement: Statement): Promise<void> {
     const { output, terminal } = this;
     const startedAt = performance.now();
     const rows = await this.runner
       .run(statement, output.printer(), this.limit())
       .finally(() => output.flush());
-    if (this.isInteractive && rows !== undefined && output.mode === 'table') {
+    this.writeCounts?.report(statement, rows);
+    if (this.isInteractive && statement.effects.returns === 'found' && output.mode === 'table') {
       say(terminal, `(${rows} ${rows === 1 ? 'row' : 'rows'})`, 'dim');
     }
     if (this.hasTimer) {
       say(terminal, `Run Time: real ${((performance.now() - startedAt) / 1000).toFixed(3)}`, 'dim');
     }
+    await this.onRan?.(statement);
   }
 }

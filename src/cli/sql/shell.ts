@@ -8,6 +8,7 @@ import { say, type Terminal } from '../output/terminal.ts';
 import { ScriptReader } from './script-reader.ts';
 import { shellScript } from './shell-commands.ts';
 import type { ShellSession } from './shell-session.ts';
+import { WriteCounts } from './write-counts.ts';
 
 const historyLines = 1000;
 
@@ -18,6 +19,7 @@ const historyLines = 1000;
 export async function runShell(session: ShellSession, database: string): Promise<void> {
   say(session.terminal, `connected to ${session.runner.leader}; .help shows the commands`);
   session.isInteractive = true;
+  session.writeCounts = new WriteCounts(session.terminal, '', Number.POSITIVE_INFINITY);
   await new Shell(session, database).run();
 }
 
