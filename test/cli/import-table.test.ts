@@ -1,8 +1,10 @@
 // Plan: long, shared-servers
 
+import { execFile } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
+import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import t from 'tap';
 import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
@@ -12,7 +14,7 @@ import { sampleRows } from '../../src/cli/table-import/table.ts';
 import { Connection } from '../../src/wire/connection.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
-import { temporaryDirectory } from '../support/daemon.ts';
+import { program, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { mutated } from '../support/mutations.ts';
 import { sqlite } from '../support/native-sqlite.ts';
@@ -255,6 +257,36 @@ t.test(
     });
   },
 );
+
+t.test('an import needs at most ten times its longest row, above its usual memory', async (t) => {
+  // Unlike maxRSS, VmHWM does not start at the size of the parent process.
+  const preload = fileWith(
+    "process.on('exit', () => console.log(require('fs').readFileSync('/proc/self/status', 'utf8')))",
+  );
+  const peakBytes = async (content: string, flags: string[] = []): Promise<number> => {
+    const command = ['import', `long-${files}`, fileWith(content), '--table', 't', ...flags];
+    const args = ['--require', preload, program, ...command, ...servers];
+    const { stdout } = await promisify(execFile)(process.execPath, args);
+    return Number(/^VmHWM:\s*(\d+) kB/m.exec(stdout)?.[1]) * 1024;
+  };
+  const usualBytes = await peakBytes(`id,body\n${numbered(20_000, (i) => `${i},row ${i}`)}`);
+  const long = (piece: string): string => piece.repeat(12e6 / Buffer.byteLength(piece));
+  const cases: [name: string, content: () => string, flags?: string[]][] = [
+    ['a string in JSON Lines', () => `{"id":1,"body":"\\u20ac${long('x')}"}\n`],
+    ['nested objects in JSON', () => `[{"body":[${long('{}, ')}{}]}]`],
+    ['doubled quotes in CSV', () => `id,body\n1,"€${long('a""')}"\n`],
+    ['line breaks in CSV', () => `id,body\n1,"${long('a,\n')}"\n`],
+    ['escapes in a nested string', () => `[{"body":["€${long('abc\\n')}"]}]`],
+    ['base64 in JSON Lines', () => `{"body":"${long('AAAA')}AA=="}\n`, ['--blobs', 'base64']],
+    ['a blob in CSV', () => `id,body\n1,x'${long('ab')}'\n`, ['--null', '']],
+    ['several rows of CSV', () => `id,body\n${`1,é${long('x')}\n`.repeat(4)}`],
+  ];
+  const count = numberSetting('LONG_ROWS', { short: 4, full: 4, nightly: cases.length });
+  for (const [name, content, flags] of cases.slice(0, count)) {
+    const extraBytes = (await peakBytes(content(), flags)) - usualBytes;
+    t.ok(extraBytes < 10 * 12e6, `${name}: ${Math.round(extraBytes / 1e6)} MB`);
+  }
+});
 
 t.test('values of JSON arrive as they are written', async (t) => {
   const objects = [

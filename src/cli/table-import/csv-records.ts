@@ -1,5 +1,7 @@
+import { makeRoomFor } from './long-rows.ts';
 import type { SourceText } from './source-text.ts';
 import { countOf, maxRowLength } from './table.ts';
+import { TextBuilder } from './text-builder.ts';
 
 /** Describes how a file is split into records and cells. */
 export interface CsvDialect {
@@ -36,6 +38,8 @@ export interface LineRange {
   readonly last: number;
 }
 
+/** Bounds the lines and the extra cells that `linesOf` makes of one long value. */
+const maxSplit = 256;
 const noneQuoted: readonly number[] = [];
 const carriageReturn = 13;
 const lineFeed = 10;
@@ -74,6 +78,7 @@ export class CsvParser {
   /** Returns the records completed by `more`. Set `isLast` at the end of the input. */
   parse(more: string, isLast: boolean): CsvRecord[] {
     const { newline, quote } = this.#dialect;
+    makeRoomFor(this.pendingLength + more.length);
     const text = this.#text.slice(this.#at) + more;
     [this.#text, this.#at, this.#isWhole] = [text, 0, isLast];
     this.#nextDelimiter = -1;
@@ -92,6 +97,7 @@ export class CsvParser {
       if (record === undefined && this.pendingLength <= maxRowLength) break;
       records.push(record ?? this.#plain(end < 0 ? text.length : end, problems.tooLong));
     }
+    makeRoomFor(text.length);
     return records;
   }
 
@@ -168,7 +174,7 @@ export class CsvParser {
         lastLine += countOf(cell, newline);
       }
       quoted.push(cells.length);
-      cells.push(close === first ? cell : cell.replaceAll(quote + quote, quote));
+      cells.push(close === first ? cell : undoubled(cell, quote));
       at = close + 1;
       while (at < lineEnd && !text.startsWith(delimiter, at) && text.charAt(at).trim() === '') at++;
       if (at === lineEnd) break;
@@ -179,6 +185,18 @@ export class CsvParser {
     this.line = lastLine + 1;
     return { cells, line, lastLine, quoted, problem: undefined };
   }
+}
+
+/** Replaces each pair of quotes with one. `replaceAll` would take dozens of bytes for each. */
+function undoubled(cell: string, quote: string): string {
+  const text = new TextBuilder();
+  let from = 0;
+  for (let at = cell.indexOf(quote); at >= 0; at = cell.indexOf(quote, from)) {
+    text.add(cell.slice(from, at + 1));
+    from = at + 2;
+  }
+  makeRoomFor(cell.length);
+  return text + cell.slice(from);
 }
 
 /** Returns the part of `text` that lies within `range`, given that `text` starts on line `line`. */
@@ -223,8 +241,9 @@ export async function* csvRecords(
     // total time linear, wait until enough text has accumulated to double its length.
     const { pendingLength } = parser;
     if (waiting.length < Math.min(pendingLength, maxRowLength - pendingLength)) continue;
-    yield parser.parse(waiting, false);
+    const records = parser.parse(waiting, false);
     waiting = '';
+    yield records;
   }
   yield parser.parse(waiting, true);
 }
@@ -244,12 +263,12 @@ export async function readLines(
   return lines;
 }
 
-/** Splits a multi-line quoted record into one record per line. */
+/** Splits a multi-line quoted record into one record per line, up to `maxSplit`. */
 export function linesOf(record: CsvRecord, { delimiter, newline }: CsvDialect): CsvRecord[] {
   if (record.lastLine === record.line) return [record];
-  const texts = record.cells.join(delimiter).split(newline);
+  const texts = record.cells.join(delimiter).split(newline, maxSplit);
   return texts.map((text, i) => ({
-    cells: text.split(delimiter),
+    cells: text.split(delimiter, record.cells.length + maxSplit),
     line: record.line + i,
     lastLine: record.line + i,
     quoted: noneQuoted,

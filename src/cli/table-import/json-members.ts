@@ -1,77 +1,135 @@
-import { LosslessNumber } from 'lossless-json';
+import { makeRoomFor } from './long-rows.ts';
+import { TextBuilder } from './text-builder.ts';
 
-/** An object or array nested in a row, as compact JSON. */
-export class NestedJson {
+/** A number with its original digits, or a nested object or array as compact JSON. */
+export class JsonText {
+  readonly kind: 'number' | 'nested';
   readonly text: string;
 
-  constructor(text: string) {
+  constructor(kind: JsonText['kind'], text: string) {
+    this.kind = kind;
     this.text = text;
   }
 }
 
 /** The value of one key. */
-export type JsonMember = null | boolean | string | LosslessNumber | NestedJson;
+export type JsonMember = null | boolean | string | JsonText;
 
 /** The members of a row, in file order. */
 export type JsonRecord = readonly (readonly [key: string, member: JsonMember])[];
 
-/**
- * Returns the members of an object in the order in which the file lists them. The parsed object
- * does not preserve that order, because JavaScript moves integer keys such as "2" to the front, so
- * it is taken from the source text. Nested objects and arrays are taken from the source text too.
- * @param object the result of parsing `text`
- */
-export function membersOf(object: Readonly<Record<string, unknown>>, text: string): JsonRecord {
-  const entries = Object.entries(object);
-  const isReordered = /^\d+$/.test(entries[0]?.[0] ?? '');
-  if (!isReordered && entries.every(([, value]) => isScalar(value))) return entries as JsonRecord;
-  const pieces = piecesOf(text);
-  const members = new Map<string, JsonMember>();
-  for (let i = 0; i < pieces.length; i += 2) {
-    const key: string = JSON.parse(pieces[i] ?? '');
-    const value = object[key];
-    members.set(key, isScalar(value) ? value : new NestedJson(pieces[i + 1] ?? ''));
+/** A syntax error, at an offset into the row's text. */
+export class InvalidJson extends Error {
+  readonly at: number;
+
+  constructor(cause: string, at: number) {
+    super(cause);
+    this.at = at;
   }
-  return [...members];
 }
+
+const scalar = /true|false|null|-?(?:0|[1-9]\d*)(?:\.\d+)?(?:[eE][-+]?\d+)?/y;
+const words = { true: true, false: false, null: null } as const;
 
 /**
- * Returns the elements of an array.
- * @param array the result of parsing `text`
+ * Reads the object or array that is one row. `JSON.parse` would round numbers, move keys such as "2"
+ * to the front, and build a tree of the nested values that is many times the size of their text.
  */
-export function elementsOf(array: readonly unknown[], text: string): JsonMember[] {
-  const pieces = array.every(isScalar) ? [] : piecesOf(text);
-  return array.map((value, i) => (isScalar(value) ? value : new NestedJson(pieces[i] ?? '')));
-}
+export class JsonRowReader {
+  readonly #text: string;
+  #at = 0;
+  /** While a nested value is read, its compact form up to the offset `#copied`. */
+  #nested: TextBuilder | undefined;
+  #copied = 0;
 
-function isScalar(value: unknown): value is Exclude<JsonMember, NestedJson> {
-  return typeof value !== 'object' || value === null || value instanceof LosslessNumber;
-}
+  constructor(text: string) {
+    this.#text = text;
+  }
 
-/**
- * Splits a valid JSON object into its keys and values, or an array into its elements, dropping
- * whitespace.
- */
-function piecesOf(text: string): string[] {
-  const pieces: string[] = [];
-  let piece = '';
-  let depth = 1;
-  for (let at = 1; at < text.length; at++) {
-    const character = text.charAt(at);
-    if (character === '"') {
-      const start = at++;
-      while (text[at] !== '"') at += text[at] === '\\' ? 2 : 1;
-      const literal = text.slice(start, at + 1);
-      // Decode escapes such as \u00e9, for consistency with top-level strings.
-      piece += literal.includes('\\') ? JSON.stringify(JSON.parse(literal)) : literal;
-      continue;
+  /**
+   * Returns the members, or an array's elements with empty keys.
+   * @throws InvalidJson
+   */
+  members(): [key: string, member: JsonMember][] {
+    const members: [string, JsonMember][] = [];
+    this.#list((key) => members.push([key, this.#member()]));
+    return members;
+  }
+
+  /** Reads an object or array. `readValue` must consume each value. */
+  #list(readValue: (key: string) => void): void {
+    const end = this.#text[this.#at++] === '{' ? '}' : ']';
+    if (this.#takes(end)) return;
+    do {
+      const key = end === '}' ? this.#string() : '';
+      if (end === '}' && !this.#takes(':')) throw new InvalidJson('":" expected', this.#at);
+      readValue(key);
+    } while (this.#takes(','));
+    if (!this.#takes(end)) throw new InvalidJson(`"," or "${end}" expected`, this.#at);
+  }
+
+  #member(): JsonMember {
+    const first = this.#peek();
+    if (first === '"') return this.#string();
+    if (first !== '{' && first !== '[') return this.#scalar();
+    const start = this.#at;
+    const isOutermost = this.#nested === undefined;
+    if (isOutermost) [this.#nested, this.#copied] = [new TextBuilder(), start];
+    this.#list(() => this.#member());
+    if (!isOutermost) return null;
+    this.#replace(this.#at, '');
+    makeRoomFor(this.#at - start);
+    const text = String(this.#nested);
+    this.#nested = undefined;
+    return new JsonText('nested', text);
+  }
+
+  #scalar(): JsonMember {
+    scalar.lastIndex = this.#at;
+    if (!scalar.test(this.#text)) throw new InvalidJson('a value expected', this.#at);
+    const text = this.#text.slice(this.#at, scalar.lastIndex);
+    this.#at = scalar.lastIndex;
+    return text < 'a' ? new JsonText('number', text) : words[text as keyof typeof words];
+  }
+
+  #string(): string {
+    if (this.#peek() !== '"') throw new InvalidJson('a key in quotes expected', this.#at);
+    const [text, start] = [this.#text, this.#at];
+    let [at, isPlain] = [start + 1, true];
+    for (; at < text.length && text[at] !== '"'; at += text[at] === '\\' ? 2 : 1) {
+      isPlain &&= text[at] !== '\\' && text.charCodeAt(at) >= 0x20;
     }
-    if (character === '[' || character === '{') depth++;
-    else if (character === ']' || character === '}') depth--;
-    if (depth === 0 || (depth === 1 && (character === ',' || character === ':'))) {
-      pieces.push(piece);
-      piece = '';
-    } else if (character > ' ') piece += character;
+    this.#at = at + 1;
+    if (isPlain) return text.slice(start + 1, at);
+    makeRoomFor(at - start);
+    try {
+      const value: string = JSON.parse(text.slice(start, at + 1));
+      // Decode escapes such as \u00e9, for consistency with top-level strings.
+      if (this.#nested) this.#replace(start, JSON.stringify(value));
+      return value;
+    } catch {
+      throw new InvalidJson('a string has an invalid escape or a control character', start);
+    }
   }
-  return pieces;
+
+  #takes(character: string): boolean {
+    const isNext = this.#peek() === character;
+    if (isNext) this.#at++;
+    return isNext;
+  }
+
+  /** Skips whitespace, and returns the next character. */
+  #peek(): string {
+    const [text, start] = [this.#text, this.#at];
+    while (text.charCodeAt(this.#at) <= 0x20 && ' \n\r\t'.includes(text.charAt(this.#at)))
+      this.#at++;
+    if (this.#at > start) this.#replace(start, '');
+    return text.charAt(this.#at);
+  }
+
+  /** In a nested value, writes `text` instead of what has been read since `start`. */
+  #replace(start: number, text: string): void {
+    this.#nested?.add(this.#text.slice(this.#copied, start) + text);
+    this.#copied = this.#at;
+  }
 }

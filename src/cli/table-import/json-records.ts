@@ -1,7 +1,8 @@
-import { parse } from 'lossless-json';
+import { isDeepStrictEqual } from 'node:util';
 import { counted } from '../../base/trace.ts';
 import { distinctNames } from '../../formats/distinct-names.ts';
-import { elementsOf, type JsonRecord, membersOf } from './json-members.ts';
+import { InvalidJson, type JsonMember, type JsonRecord, JsonRowReader } from './json-members.ts';
+import { makeRoomFor } from './long-rows.ts';
 import type { SourceText } from './source-text.ts';
 import { badLine, type Chunk, countOf, maxRowLength, shown } from './table.ts';
 
@@ -27,18 +28,16 @@ const maxHeadLength = 64 * 1024;
 export async function* jsonRecords(source: SourceText): AsyncGenerator<Chunk<JsonRecord>> {
   const { text: start } = await source.start(maxHeadLength);
   const [head = '', list] = arraysHead.exec(start) ?? [];
-  const names = list && distinctNames(parsed(list, source.name, 1) as string[]);
+  const names = list && distinctNames(parsed(list, source.name, 1).map(([, name]) => String(name)));
   const cutter = new ObjectCutter(source.name, head);
   const recordOf = ({ line, text }: { line: number; text: string }): JsonRecord => {
-    const value = parsed(text, source.name, line);
-    if (!(names && Array.isArray(value))) return membersOf(value as Record<string, unknown>, text);
-    if (value.length === names.length) {
-      return elementsOf(value, text).map((member, i) => [names[i] ?? '', member]);
-    }
+    const members = parsed(text, source.name, line);
+    if (!names) return withoutRepeats(members, source.name, line);
+    if (members.length === names.length) return members.map(([, one], i) => [names[i] ?? '', one]);
     throw badLine(
       source.name,
       line,
-      `${counted(value.length, 'value')} instead of ${names.length}`,
+      `${counted(members.length, 'value')} instead of ${names.length}`,
     );
   };
   let unread = head.length;
@@ -50,18 +49,27 @@ export async function* jsonRecords(source: SourceText): AsyncGenerator<Chunk<Jso
   cutter.end();
 }
 
-function parsed(text: string, file: string, line: number): unknown {
+/** A key may be repeated with the same value, since that loses nothing. */
+function withoutRepeats(members: JsonRecord, file: string, line: number): JsonRecord {
+  const distinct = new Map<string, JsonMember>(members);
+  if (distinct.size === members.length) return members;
+  const [key] = members.find(([key, one]) => !isDeepStrictEqual(one, distinct.get(key))) ?? [];
+  if (key === undefined) return [...distinct];
+  throw badLine(file, line, `the key ${shown(key)} appears twice, with different values`);
+}
+
+function parsed(text: string, file: string, line: number): JsonRecord {
+  makeRoomFor(text.length);
   try {
-    return parse(text);
+    return new JsonRowReader(text).members();
   } catch (error) {
-    const [, cause = String(error), position] =
-      /^(.*) at position (\d+)$/s.exec((error as Error).message) ?? [];
-    const before = text.slice(0, Number(position));
+    if (!(error instanceof InvalidJson)) throw error;
+    const before = text.slice(0, error.at);
     // Start the excerpt at the key whose value is invalid.
     const key = /"[^"]*"\s*:[^:]*$/.exec(before.slice(-200))?.[0] ?? '';
     const [excerpt = ''] = (key + text.slice(before.length, before.length + 30)).split(/[\r\n]/);
-    const where = position === undefined || excerpt === '' ? '' : ` at ${excerpt}`;
-    throw badLine(file, line + countOf(before, '\n'), `invalid JSON (${cause})${where}`);
+    const where = excerpt === '' ? '' : ` at ${excerpt}`;
+    throw badLine(file, line + countOf(before, '\n'), `invalid JSON (${error.message})${where}`);
   }
 }
 
@@ -126,6 +134,7 @@ class ObjectCutter {
       }
     }
     if (this.#depth > 0) this.#begun += text.slice(start);
+    makeRoomFor(this.#begun.length);
     if (this.#begun.length > maxRowLength) {
       const cause = `an object of more than ${maxRowLength} characters, or one that is never closed`;
       throw badLine(this.#file, this.#firstLine, cause);

@@ -1,9 +1,8 @@
-import { LosslessNumber } from 'lossless-json';
 import { UsageError } from '../../base/errors.ts';
 import type { Value } from '../../protocol/values.ts';
 import { DeclaredColumn } from './declared-column.ts';
 import { distinctNames, type ExistingTable, renameWarnings } from './existing-table.ts';
-import { type JsonMember, type JsonRecord, NestedJson } from './json-members.ts';
+import { type JsonMember, type JsonRecord, JsonText } from './json-members.ts';
 import { jsonRecords } from './json-records.ts';
 import { type ColumnType, decimalValue, type Expectation, fits, ValueKinds } from './numbers.ts';
 import type { SourceText } from './source-text.ts';
@@ -133,7 +132,7 @@ export async function jsonTable(
 /** Rejects a single object that merely wraps the array of rows, as is common in API responses. */
 function refuseWrapper(file: string, record: JsonRecord): void {
   const [key] =
-    record.find(([, member]) => member instanceof NestedJson && member.text.startsWith('[{')) ?? [];
+    record.find(([, member]) => member instanceof JsonText && member.text.startsWith('[{')) ?? [];
   if (key === undefined) return;
   throw new UsageError(
     `${file} is one object, and its rows may be in ${shown(key)}: pipe it through \`jq '.${JSON.stringify(key)}'\`, or load it as one row with --format jsonl`,
@@ -156,7 +155,7 @@ function valuesOf(
       let value = valueOfMember(member, target?.declared?.expectation ?? 'nothing');
       const isRounded = value !== undefined && 'isRounded' in value;
       const isText = kind === 'text' || target?.hasRounded || (isRounded && kind === 'any');
-      if (isText && member instanceof LosslessNumber) value = textValue(member.value);
+      if (isText && member instanceof JsonText) value = textValue(member.text);
       if (value === undefined) {
         throw badLine(
           file,
@@ -183,8 +182,8 @@ function valuesOf(
 
 /** Formats a member as it appears in the file, for a message. */
 function written(member: JsonMember): string {
-  const plain = typeof member === 'string' ? JSON.stringify(member) : String(member);
-  const text = member instanceof NestedJson ? member.text : plain;
+  const plain = typeof member === 'string' ? JSON.stringify(member.slice(0, 41)) : String(member);
+  const text = member instanceof JsonText ? member.text : plain;
   return text.length > 40 ? `${text.slice(0, 40)}…` : text;
 }
 
@@ -199,11 +198,11 @@ function valueOfMember(member: JsonMember, expectation: Expectation): Value | un
     if (/\p{Surrogate}/u.test(member)) return undefined;
     return textValue(member);
   }
-  if (member instanceof NestedJson) return { type: 'text', value: member.text };
-  const number = decimalValue(member.value, expectation);
+  if (member.kind === 'nested') return { type: 'text', value: member.text };
+  const number = decimalValue(member.text, expectation);
   if (number !== undefined) return number;
-  if (!/[.e]/i.test(member.value)) return { type: 'text', value: member.value };
+  if (!/[.e]/i.test(member.text)) return { type: 'text', value: member.text };
   // Our output formats write infinity as 9e999.
-  const isInfinity = /^-?9(\.0)?e\+?999$/.test(member.value);
-  return isInfinity ? { type: 'float', value: Number(member.value) } : undefined;
+  const isInfinity = /^-?9(\.0)?e\+?999$/.test(member.text);
+  return isInfinity ? { type: 'float', value: Number(member.text) } : undefined;
 }

@@ -8,6 +8,7 @@ import { Writer } from '../../protocol/words.ts';
 import { ClientError } from '../../wire/client-error.ts';
 import { maxInsertValues } from '../sql/joined-rows.ts';
 import { RowBatches } from '../sql/row-batches.ts';
+import { makeRoomFor } from './long-rows.ts';
 import { type Chunk, type Row, shown, shownValue } from './table.ts';
 
 /** The approximate maximum size of the values of one INSERT. */
@@ -171,10 +172,13 @@ export class RowInserter {
     const { sql } = this.#last;
     const parameters = { types: this.#types.takeBytes(), values: this.#values.takeBytes() };
     const bytes = sql.length + parameters.types.length + parameters.values.length;
+    makeRoomFor(bytes / count);
     if (this.#waitingBytes + bytes > this.#maxBatchBytes) await this.#send();
     const first = this.counts.read - count;
     this.#waiting.push({ sql, parameters, columns, first, count, firstLine });
     this.#waitingBytes += bytes;
+    // The copies of a long row must not be in memory together with those of the next.
+    if (bytes > 2 * maxInsertBytes) await this.settle();
   }
 
   async #send(): Promise<void> {
