@@ -1,5 +1,6 @@
 import type { Value } from '../../protocol/values.ts';
 import { blobLiteralIn, type DeclaredColumn } from './declared-column.ts';
+import { startOf } from './long-rows.ts';
 import {
   type ColumnType,
   type Expectation,
@@ -103,9 +104,10 @@ export class CsvColumn {
   readonly #isMarkNamed: boolean;
   /** Set by --decimal, which says that cells such as 3.10 are numbers. */
   readonly #hasDecimals: boolean;
-  readonly #isTextual: boolean;
+  #isTextual: boolean;
   readonly #nullText: string | undefined;
   readonly #converts: boolean;
+  readonly #hasQuotedText: boolean;
   /** See `CsvRows.isExact`. */
   readonly #isExact: boolean;
   readonly #readings: Readonly<Record<DecimalMark, Reading>>;
@@ -122,11 +124,17 @@ export class CsvColumn {
     this.#hasDecimals = options.decimal !== undefined;
     this.#nullText = options.null;
     this.#isExact = isExact;
+    this.#hasQuotedText = options.quotedText === true;
     this.#converts = options.convert !== false;
     this.#readings = {
       '.': new Reading(notationOf('.', options.thousands)),
       ',': new Reading(notationOf(',', options.thousands)),
     };
+  }
+
+  /** Records a cell that --quoted-text marks as text. A declared type takes precedence. */
+  learnQuoted(): void {
+    this.#isTextual ||= this.declared === undefined;
   }
 
   learn(cell: string): void {
@@ -146,7 +154,7 @@ export class CsvColumn {
         this.#groupCounts.add(cell.split(/[.,]/).length);
       }
     } else if (this.#isExact && this.#converts && blobLiteralIn(cell)) counts.blobs++;
-    else if (!marks.some((mark) => this.isNumber(cell, mark))) this.#firstText ??= cell;
+    else if (!marks.some((mark) => this.isNumber(cell, mark))) this.#firstText ??= startOf(cell);
     this.#learnAmount(cell, withPoint, withComma);
     // Ignore a non-numeric cell in a numeric column, so that it doesn't rule out the notation that
     // the other cells use.
@@ -293,6 +301,7 @@ export class CsvColumn {
     const [nullText, isExact] = [this.#nullText, this.#isExact];
     const kind = this.declared?.isUnencoded ? 'any' : this.declared?.kind;
     const type = this.typeWith(mark);
+    const mayBecomeText = isSample && this.#hasQuotedText && kind === undefined && !this.#isTextual;
     const isNull = (cell: string, isQuoted: boolean): boolean =>
       cell === nullText && !(isExact && isQuoted);
     if (kind === 'blob' || kind === 'other') {
@@ -303,6 +312,7 @@ export class CsvColumn {
     if (type === 'BLOB' || (type === 'TEXT' && !this.isNumeric)) {
       const takesBlobs = isExact && this.#converts && (type === 'BLOB' || kind === 'any');
       return (cell, isQuoted) => {
+        if (isQuoted && mayBecomeText && type === 'BLOB') throw new MisleadingSample();
         if (isNull(cell, isQuoted)) return nullValue;
         const blob = takesBlobs ? blobLiteralIn(cell) : undefined;
         if (blob === undefined && type === 'BLOB' && isSample && cell.trim() !== '') {
@@ -315,6 +325,7 @@ export class CsvColumn {
     // In an export, a blank cell that is not NULL is a string, if the column can hold one.
     const keepsBlanks = isExact && (kind === undefined ? type === 'empty' : kind === 'any');
     return (cell, isQuoted, line) => {
+      if (isQuoted && mayBecomeText) throw new MisleadingSample();
       if (keepsBlanks && cell.trim() === '')
         return isNull(cell, isQuoted) ? nullValue : textValue(cell);
       return cell === nullText ? nullValue : readNumber(cell, line);

@@ -22,6 +22,9 @@ const summaryKey =
 /** Matches a placeholder for a missing value, which belongs in a row rather than a header. */
 const missingValue = /^\s*(#?n\/a|null|none|nan|-+|\?+)\s*$/i;
 
+/** Match an email address, a URL, a path, and a UUID or hash. */
+const valuePatterns = [/^\S+@\S+\.\S+$/, /^\w+:\/\//, /^(\/|\w:\\)\S/, /^[\da-f:-]{16,}$/i];
+
 /** Where the table starts, as indexes into the records that were searched. */
 export interface HeaderChoice {
   readonly header: number;
@@ -123,7 +126,51 @@ export function findHeader(
     hasTable ||= hasSameLength && record.cells.length > 1;
   }
   const header = choice.rival === undefined ? undefined : headerBelowTitle(records, dialect);
-  return header === undefined ? choice : { header, rival: undefined };
+  if (header !== undefined) choice = { header, rival: undefined };
+  const isOpen = choice.rival === undefined && mayBeLists(records, choice.header, dialect);
+  return isOpen ? { header: 0, rival: choice.header } : choice;
+}
+
+/**
+ * Returns true if the supposed title may be the header of a single column of lists such as
+ * `red;green`, because nothing sets the record `at` apart from the lines above or the rows below.
+ */
+function mayBeLists(records: readonly CsvRecord[], at: number, dialect: CsvDialect): boolean {
+  if (at === 0 || dialect.delimiter === '\t') return false;
+  const isColumn = records
+    .slice(0, at)
+    .every(({ cells, lastLine }, i) => cells.length === 1 && records[i + 1]?.line === lastLine + 1);
+  if (!isColumn || !/^[^\s:]+( [^\s\d:]+){0,2}$/.test(records[0]?.cells[0]?.trim() ?? ''))
+    return false;
+  const { record, role, rows } = new Candidate(records, at);
+  const shapeOf = (cell = ''): string =>
+    cell
+      .replace(/\p{Lu}+/gu, 'A')
+      .replace(/[\p{Ll}\p{Lo}]+/gu, 'a')
+      .replace(/\d+/g, '0');
+  const isLikeRows = (cell: string, i: number): boolean =>
+    rows.some(({ cells }) => shapeOf(cells[i]) === shapeOf(cell));
+  return role !== 'header' && (record.cells.every(isLikeRows) || hasPatternsOfRows(records, at));
+}
+
+/**
+ * Returns true if some columns below a record follow a pattern, such as email addresses or SKU-001,
+ * and the record follows it in each of them. Column names do not.
+ */
+export function hasPatternsOfRows(records: readonly CsvRecord[], at: number): boolean {
+  const { record, role, rows } = new Candidate(records, at);
+  const signs = record.cells.flatMap((cell, i) => {
+    const patterns = rows.map(({ cells }) => patternOf(cells[i])).filter(Boolean);
+    const usual = patterns.find((a) => 2 * patterns.filter((b) => a === b).length > rows.length);
+    return usual === undefined || cell.trim() === '' ? [] : patternOf(cell) === usual;
+  });
+  return role !== 'header' && signs.length > 0 && !signs.includes(false);
+}
+
+function patternOf(cell = ''): string | undefined {
+  const text = cell.slice(0, 200).trim();
+  const known = valuePatterns.find((pattern) => pattern.test(text));
+  return known?.source ?? (/\d/.test(text) ? text.replace(/\d+/g, '0') : undefined);
 }
 
 /**

@@ -1,5 +1,5 @@
 import { UsageError } from '../../base/errors.ts';
-import { findHeader, type Role, roleOf } from './csv-header.ts';
+import { findHeader, hasPatternsOfRows, type Role, roleOf } from './csv-header.ts';
 import {
   type CsvDialect,
   CsvParser,
@@ -29,6 +29,8 @@ export interface CsvLayout extends CsvDialect {
    * ordinary characters in this file.
    */
   readonly isQuoteAssumed: boolean;
+  /** Whether the supposed header has the patterns of the rows, such as their email addresses. */
+  readonly isHeaderLikeRows: boolean;
 }
 
 /** The start of a file, parsed with one candidate delimiter. */
@@ -133,7 +135,8 @@ export async function detectLayout(
   // Start at the header. If the file has none, start at the first line instead, because blank lines
   // at the top may then be rows.
   const lines = { ...range, first: options.header === false ? range.first : header.line };
-  const layout = { ...reading.dialect, lines, lineCount, isQuoteAssumed: false };
+  const isHeaderLikeRows = hasPatternsOfRows(reading.table, 0);
+  const layout = { ...reading.dialect, lines, lineCount, isQuoteAssumed: false, isHeaderLikeRows };
   const isQuoteOpen = delimiter === '\t' && options.quote === undefined && layout.quote === '"';
   if (!isQuoteOpen) return layout;
   if (extent === 'sample' && !isWhole) {

@@ -11,6 +11,7 @@ import {
   widthOf,
 } from './csv-records.ts';
 import { LineAccount } from './line-account.ts';
+import { startOf } from './long-rows.ts';
 import { OddRows } from './odd-rows.ts';
 import type { SourceText } from './source-text.ts';
 import { badLine, MisleadingSample, shown, type TableOptions } from './table.ts';
@@ -30,6 +31,7 @@ export class CsvRows {
   readonly header: CsvRecord | undefined;
   /** The header, or the first row if there is none. */
   readonly first: CsvRecord;
+  /** The next record, with only the start of each cell. */
   readonly second: CsvRecord | undefined;
   /** The number of cells in every row. */
   readonly width: number;
@@ -55,7 +57,9 @@ export class CsvRows {
     }
     const [first, second] = records;
     if (first === undefined) throw new UsageError(`${source.name} has no rows`);
-    const isExact = options.null === '' && !(await quotesEveryCell(source, layout));
+    const isExact =
+      options.null === '' &&
+      (options.quotedText === true || !(await quotesEveryCell(source, layout)));
     return new CsvRows(source, layout, options, [first, second], isExact);
   }
 
@@ -71,7 +75,7 @@ export class CsvRows {
     this.layout = layout;
     this.options = options;
     this.first = first;
-    this.second = second;
+    this.second = second && { ...second, cells: second.cells.map(startOf) };
     this.header = options.header === false ? undefined : first;
     this.width = widthOf(first, this.header && second);
     if (first.problem !== undefined) throw this.misfit(first);

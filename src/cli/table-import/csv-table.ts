@@ -6,6 +6,7 @@ import { type CsvRecord, isFigure, readLines } from './csv-records.ts';
 import { CsvRows } from './csv-rows.ts';
 import { decimalMarksOf } from './decimal-mark.ts';
 import { DeclaredColumn } from './declared-column.ts';
+import { refuseEqualFractions } from './equal-fractions.ts';
 import {
   distinctNames,
   type ExistingColumn,
@@ -65,6 +66,11 @@ export async function csvTable(
     marks = decimalMarksOf(source.name, columns, layout.delimiter, options);
     if (!existing && options.header === undefined) refuseRowAsHeader(file, columns, marks);
     if (!existing && options.skip === undefined) refuseSecondHeader(file, columns);
+    const reals = columns.flatMap((column, index) => {
+      const [mark, name] = [marks[index] ?? '.', targets?.[index]?.name ?? newNames[index] ?? ''];
+      return !column.isNumeric && column.typeWith(mark) === 'REAL' ? { index, mark, name } : [];
+    });
+    if (options.decimal === undefined) await refuseEqualFractions(file, reals);
   } catch (error) {
     throw isSample ? new MisleadingSample() : error;
   }
@@ -154,7 +160,10 @@ async function scan(
   for await (const records of file.pass().chunks()) {
     if (extent === 'sample' && count >= sampleRows) return false;
     for (const [i, column] of columns.entries()) {
-      for (const { cells } of records) column.learn(cells[i] ?? '');
+      for (const { cells, quoted } of records) {
+        if (file.options.quotedText && quoted.includes(i)) column.learnQuoted();
+        column.learn(cells[i] ?? '');
+      }
     }
     count += records.length;
   }
@@ -164,10 +173,10 @@ async function scan(
 /**
  * Rejects the file as ambiguous if its first line has a number above every numeric column. That
  * line may be a data row, which would be lost if it were taken as the header. In a file without
- * numbers, dates and amounts are checked instead.
+ * numbers, dates, amounts and patterns such as email addresses are checked instead.
  */
 function refuseRowAsHeader(
-  { first: { cells }, location, second }: CsvRows,
+  { first: { cells, line }, layout, location, options, second }: CsvRows,
   columns: readonly CsvColumn[],
   marks: readonly (DecimalMark | undefined)[],
 ): void {
@@ -178,9 +187,11 @@ function refuseRowAsHeader(
   });
   const overFigures = cells.filter((name, i) => name.trim() !== '' && isFigure(second?.cells[i]));
   const signs = isNumber.length > 0 ? isNumber : overFigures.map(isFigure);
-  if (signs.length === 0 || signs.includes(false)) return;
+  if ((signs.length === 0 || signs.includes(false)) && !layout.isHeaderLikeRows) return;
+  // Without a header, no title is detected.
+  const skip = line > 1 && options.skip === undefined ? ` --skip ${line - 1}` : '';
   throw new UsageError(
-    `${location}: this may be a header or a row: say which with --header or --no-header`,
+    `${location}: this may be a header or a row: say which with --header or --no-header${skip}`,
   );
 }
 
@@ -212,13 +223,14 @@ function valuesOf(
   file: CsvRows,
 ): Chunk<Row> {
   const width = columns.filter(({ isUnused }) => !isUnused).length;
+  const { quotedText } = file.options;
   const valuesIn = ({ cells, line, quoted }: CsvRecord): Row => {
     const values = new Array<Value>(width);
     let i = 0;
     let at = 0;
     for (const { declared, isUnused, name, read } of columns) {
       const cell = cells[i] ?? '';
-      const value = read(cell, cell === '' && quoted.includes(i), line);
+      const value = read(cell, (cell === '' || quotedText === true) && quoted.includes(i), line);
       i++;
       if (value === undefined) {
         const cause = `${shown(cell)} is not a number that the column ${name} can hold (see --decimal, --thousands, --null and --skip-footer)`;

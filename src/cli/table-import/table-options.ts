@@ -26,6 +26,7 @@ export function tableOptions(): Option[] {
       parseDelimiter,
     ),
     new Option('--quote <CHARACTER>', 'the quote character, or "none"').argParser(parseQuote),
+    new Option('--quoted-text', 'a quoted cell, such as "12", makes a new column TEXT'),
     new Option('--spaced', 'drop the space after each delimiter'),
     new Option('--no-spaced', 'a space after a delimiter is part of the cell'),
     new Option('--decimal <MARK>', 'the decimal mark: "." or ","').argParser(

@@ -25,6 +25,8 @@ export interface TableOptions {
   readonly delimiter?: string | undefined;
   /** One character, or `none`. */
   readonly quote?: string | undefined;
+  /** Whether a quoted cell makes a new column TEXT. */
+  readonly quotedText?: boolean | undefined;
   /** Whether the space after each delimiter is dropped. */
   readonly spaced?: boolean | undefined;
   readonly decimal?: DecimalMark | undefined;

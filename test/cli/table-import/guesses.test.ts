@@ -1,6 +1,7 @@
 // Plan: long, shared-servers
 
 import t from 'tap';
+import { comparedFractions } from '../../../src/cli/table-import/equal-fractions.ts';
 import { sampleRows } from '../../../src/cli/table-import/table.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { isNightly } from '../../support/settings.ts';
@@ -507,6 +508,91 @@ t.test('a new column is TEXT if a number would change one of its values', async 
   }
   const untyped = await load('{"v":12345678901234567.89}', {}, 'CREATE TABLE t(v)');
   t.strictSame(untyped.rows, [['12345678901234567.89']]);
+});
+
+t.test('two fractions that would become the same number make a file ambiguous', async (t) => {
+  const codes = ['250.0', '250.00', '250.01', '401.9'];
+  const question = /"250.0" and "250.00" in the column v .*--decimal \. .*TEXT column/;
+  const file = twoColumns(codes);
+  t.match(await rowsOf(file), question);
+  t.match(await rowsOf(file, { dryRun: true }), question);
+  t.match(await rowsOf(file, {}, 'CREATE TABLE t(v, w)'), question);
+  t.match(await rowsOf(twoColumns(['1,01', '1,1', '1,10'])), /"1,1" and "1,10".*--decimal , /);
+  const valuesOf = async (...args) => (await load(...args)).rows?.map(([value]) => value);
+  const numbers = [250, 250, 250.01, 401.9];
+  t.strictSame(await valuesOf(file, { decimal: '.' }), numbers);
+  t.strictSame(await valuesOf(file, {}, 'CREATE TABLE t(v REAL, w)'), numbers);
+  t.strictSame(await valuesOf(file, {}, 'CREATE TABLE t(v TEXT, w)'), codes);
+  const amounts = ['0.0', '0.00', '5', '5.00', '-2.5', '2.50', '2.50'];
+  t.strictSame(await valuesOf(twoColumns(amounts)), amounts.map(Number));
+
+  const spread = (count, last = '') =>
+    `${twoColumns(['250.0', ...Array(count - 2).fill('1.01'), '250.00'])}${last}`;
+  t.match(await rowsOf(spread(comparedFractions)), question);
+  t.match((await load(spread(comparedFractions + 1))).said, 'v REAL');
+  t.match((await load(spread(comparedFractions, 'V01.1\tx\n'))).said, 'v TEXT');
+  const wide = ['v', '1.5', '2.05', '2.50'].map((cell) => `${cell},`.repeat(40));
+  const last = ['last', '1.5', '1.01', '1.50'];
+  t.match(await rowsOf(wide.map((line, i) => line + last[i]).join('\n')), /in the column last/);
+});
+
+t.test('a line that looks like the rows does not become the header', async (t) => {
+  const lists = numbered(50, (i) => `a${i}@example.org;b${i}@example.org`);
+  for (const file of [
+    `recipients\n${lists}`,
+    'tags\nred;green\nblue;white\ngreen;black\n',
+    'Team members\nAnn Lee|Bo Ray|Cy Fox\nDi Orr|Ed Poe|Flo Day\nGus Roe|Hal Yu|Ida Wu\n',
+    'tags\nred\nred,green\nblue,white\ngreen,black\n',
+  ]) {
+    t.match(await rowsOf(file), /--skip 0 --delimiter none or --skip \d/, file.slice(0, 30));
+    const { names, rows } = await load(file, { skip: 0, delimiter: 'none' });
+    t.strictSame([...names, ...rows.flat()], file.trimEnd().split('\n'));
+  }
+  for (const table of [
+    'Ann,ann@example.org\nBo,bo@example.com\nCy,cy@example.net\n',
+    'SKU-001,tea\nSKU-002,milk\nSKU-010,rice\n',
+    'home,https://example.org/\nshop,https://example.com/a\nhelp,http://example.net\n',
+  ]) {
+    t.match(await rowsOf(table), /--header or --no-header$/, table);
+    const titled = `Export of 3 May\n\n${table}`;
+    t.match(await rowsOf(titled), /--header or --no-header --skip 2$/, titled);
+    t.equal((await load(titled, { header: false, skip: 2 })).rows.length, 3);
+    t.equal((await load(titled, { header: true })).rows.length, 2);
+  }
+  for (const file of [
+    'Name,City\nAnn,Oslo\nBo,Rome\n',
+    'col1,col2\nval1,val2\nval3,val4\n',
+    'Customers\nName;Email\nAnn;ann@example.org\nBo;bo@example.org\n',
+    'Customers\nname;city\nAnn;Oslo\nBo;Rome\n',
+    'Customers\n\nName;City\nAnn;Oslo\nBo;Rome\n',
+    'Customers in 2026\nName;City\nAnn;Oslo\nBo;Rome\n',
+  ]) {
+    t.match((await load(file)).said, 'loaded 2 rows', file);
+  }
+});
+
+t.test('a row of JSON is valid exactly if JSON.parse accepts it', async (t) => {
+  const values = [
+    ...'01 1. .5 +1 - 1e -0 1E+2 tru nulll [1,] [,] [1:2] {"a"} {"a":} {1:2} {"a":1,} [} []'.split(
+      ' ',
+    ),
+    ...['"\\x"', '"\\u12"', '"a\tb"', '["\\q"]', '[1 2]', '\u00a01', '"\\\\"', '"\\u00e9\\/"'],
+    '[ { "\\u00e9" : [ null , true ] } ,\r\n\t"a \\" b" ]',
+  ];
+  for (const value of values) {
+    const { error, rows } = await load(`[{"v":${value}}]`);
+    let wanted: unknown;
+    try {
+      wanted = JSON.parse(value);
+    } catch {
+      t.match(error, /line 1: invalid JSON/, value);
+      continue;
+    }
+    const stored = typeof wanted === 'object' ? JSON.stringify(wanted) : String(wanted);
+    t.equal(String(rows?.[0][0]), stored, value);
+  }
+  t.equal(await rowsOf('{"a":1,"__proto__":"x","a":1}'), '1|x');
+  t.match(await rowsOf('{"a":1,"a":2}'), /line 1: the key "a" appears twice/);
 });
 
 t.test('a number may end with a point', async (t) => {
