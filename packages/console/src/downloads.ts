@@ -1,7 +1,8 @@
 import { CsvPrinter } from '../../../src/formats/csv-printer.ts';
 import { ObjectsPrinter } from '../../../src/formats/json-printers.ts';
+import type { Text } from '../../../src/formats/long-text.ts';
 import type { Value } from '../../../src/protocol/values.ts';
-import { type Cell, type Result, textOf } from './sql.ts';
+import type { Cell, Result } from './sql.ts';
 
 /** A kind of file that a result can be saved as. */
 export interface Download {
@@ -11,6 +12,9 @@ export interface Download {
   readonly note: string;
   readonly make: (result: Result) => Promise<Blob>;
 }
+
+/** These flags leave nothing about the CSV file for the import to detect. */
+const csvFlags = `--delimiter , --quote '"' --quoted-text --skip 0 --header --decimal . --thousands none --null ''`;
 
 export const downloads: readonly Download[] = [
   {
@@ -25,13 +29,13 @@ export const downloads: readonly Download[] = [
   {
     title: 'CSV for programs',
     ending: '.csv',
-    note: "A spreadsheet would alter these values, and run any formulas. To read them back, run `dqlited import DATABASE FILE --table TABLE --null ''`.",
-    make: (result) => printed(CsvPrinter, result),
+    note: `A spreadsheet would alter these values, and run any formulas. To read them back, run \`dqlited import DATABASE FILE --table TABLE ${csvFlags}\`.`,
+    make: (result) => printed(QuotingPrinter, result),
   },
   {
     title: 'JSON',
     ending: '.json',
-    note: 'To read it back, run `dqlited import DATABASE FILE --table TABLE`. If it has blobs, add `--blobs base64`.',
+    note: 'To read it back, run `dqlited import DATABASE FILE --table TABLE`. If it has blobs, first create the table with its BLOB columns, and add `--blobs base64`.',
     make: (result) => printed(ObjectsPrinter, result),
   },
 ];
@@ -58,6 +62,23 @@ function notLoaded(): Error {
   );
 }
 
+/** Also quotes text that would be read as a number or a blob, for `--quoted-text`. */
+class QuotingPrinter extends CsvPrinter {
+  protected override field(value: Value): Text {
+    if (value.type === 'blob') return `x'${hexOf(value.value)}'`;
+    if (value.type !== 'text') return super.field(value);
+    const text = value.value;
+    const isNumber = !Number.isNaN(Number(text.replace('−', '-')));
+    return isNumber || /^(-?Inf|x'[\da-f]*'|\\x[\da-f]*)$/i.test(text)
+      ? `"${text}"`
+      : super.field(value);
+  }
+}
+
+function hexOf(bytes: Uint8Array): string {
+  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
+}
+
 /** Prints a result with the server's own code. */
 async function printed(
   Printer: typeof CsvPrinter | typeof ObjectsPrinter,
@@ -77,5 +98,7 @@ function printable(cell: Cell, isJson: boolean): Value {
   if (cell.type === 'integer') return { type: 'integer', value: BigInt(cell.value) };
   if (cell.type !== 'blob') return cell as Value;
   // The printers would encode a blob with Node.js's Buffer. The protocol's base64 has no padding.
-  return { type: 'text', value: isJson ? btoa(atob(cell.base64)) : textOf(cell) };
+  const bytes = atob(cell.base64);
+  if (isJson) return { type: 'text', value: btoa(bytes) };
+  return { type: 'blob', value: Uint8Array.from(bytes, (byte) => byte.charCodeAt(0)) };
 }

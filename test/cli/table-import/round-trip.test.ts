@@ -1,9 +1,12 @@
 // Plan: long, shared-servers
 
+import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
+import { downloads } from '../../../packages/console/src/downloads.ts';
 import { seededRandom } from '../../../src/base/random.ts';
+import { dqlited } from '../../support/command-line.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
 import { numberSetting, testSeed } from '../../support/settings.ts';
 import { sqlCommand } from '../sql-command.ts';
@@ -141,4 +144,51 @@ t.test('blank rows, rows of NULLs and a column named sep=; come back from CSV', 
   const doubtful = '"sep=;"\na;b\nc\n';
   t.match((await load(doubtful, { null: '' })).error, /--(skip|delimiter)/);
   t.strictSame((await load(doubtful, {}, 'CREATE TABLE t("sep=;")')).rows, [['a;b'], ['c']]);
+});
+
+t.test('the command that the console prints reads its download back exactly', async (t) => {
+  const cellOf = (value) => {
+    if (value === null) return { type: 'null' };
+    if (value instanceof Buffer) return { type: 'blob', base64: value.toString('base64') };
+    if (typeof value === 'bigint') return { type: 'integer', value: String(value) };
+    return { type: typeof value === 'number' ? 'float' : 'text', value };
+  };
+  const many = (value) => Array(70_000).fill(value);
+  const tables = [
+    { recipients: ['a1@example.org;b1@example.org', 'a2@example.org;b2@example.org'] },
+    { 2025: [1n, 2n ** 63n - 1n, null], 2026: [1.125, 5, -Infinity] },
+    { "'a'": ['x', '', null, ' ', 'Total'], "'b'": ['a,"b"\r\n', 'é😀', null, 'a\tb', null] },
+    { code: ['250.0', '250.00'], zip: ['12345', ''], list: ['1,5', '2,5'], word: ['Inf', '−1'] },
+    { 1: ['2', ''] },
+    { literal: ["x'00'", '\\x01'], word: ['AP8=', 'AP8='] },
+    { bytes: [Buffer.from([0, 255, 1]), Buffer.alloc(0), null], word: ['John', 'AP8=', null] },
+    { late: [...many(null), '12'] },
+  ];
+  for (const { ending, make, note } of downloads.filter(({ ending }) => ending !== '.xlsx')) {
+    const [command, blobFlags] = [...note.matchAll(/`(.*?)`/g)].map(([, text]) => text);
+    for (const table of tables) {
+      const names = Object.keys(table);
+      const rows = table[names[0]].map((_, i) => names.map((name) => table[name][i]));
+      const result = {
+        cols: names.map((name) => ({ name })),
+        rows: rows.map((r) => r.map(cellOf)),
+      };
+      writeFileSync(path, await (await make(result)).text());
+      const needsTable = ending === '.json' && 'bytes' in table;
+      await exec(
+        `DROP TABLE IF EXISTS t; ${needsTable ? 'CREATE TABLE t(bytes BLOB, word TEXT)' : ''}`,
+      );
+      const line = `${command} ${needsTable ? blobFlags : ''}`;
+      const words = execFileSync('sh', ['-c', `printf '%s\\n' ${line}`], { encoding: 'utf8' });
+      const filled = { DATABASE: 'app', FILE: path, TABLE: 't' };
+      const args = words
+        .split('\n')
+        .slice(1, -1)
+        .map((word) => filled[word] ?? word);
+      const { code, err } = await dqlited([...args, '-s', address]);
+      t.equal(code, 0, code === 0 ? `${names} from ${ending}` : err);
+      t.strictSame((await select("SELECT name FROM pragma_table_info('t')")).flat(), names);
+      t.ok(isDeepStrictEqual(await select('SELECT * FROM t'), rows), 'the values are the same');
+    }
+  }
 });
