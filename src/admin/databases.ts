@@ -272,10 +272,9 @@ export class Databases {
 
   #tablesOf(name: string): Promise<number> {
     const { signal } = this.#leader;
-    return this.#leader.withConnection(async (connection) => {
-      const database = await DatabaseConnection.open(connection, name, signal);
-      return Number(await integerOf(database, countTables, signal));
-    });
+    return this.#leader.withDatabase(name, async (database) =>
+      Number(await integerOf(database, countTables, signal)),
+    );
   }
 
   /**

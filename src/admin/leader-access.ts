@@ -1,5 +1,7 @@
+import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { DqliteError, errorTable } from '../base/errors.ts';
 import { anySignal } from '../base/signals.ts';
+import { openFlag } from '../protocol/open-flags.ts';
 import { ClientError } from '../wire/client-error.ts';
 import type { Connection } from '../wire/connection.ts';
 import { pause } from '../wire/deadline.ts';
@@ -20,6 +22,8 @@ const maxLostConnections = 5;
  */
 const restartMs = 15_000;
 
+type Idle = { connection: Connection; dumps: DumpConnection };
+
 /** Connects a command to the current leader, and follows leader changes. */
 export class LeaderAccess {
   readonly dial: Dial;
@@ -27,6 +31,8 @@ export class LeaderAccess {
   readonly #servers: ServerList;
   readonly #firstWaitMs: number | undefined;
   #hasReached = false;
+  /** The idle connections, during `reusingConnections`. */
+  #idle: Partial<Idle> | undefined;
 
   /**
    * @param firstWaitMs limits the first search for a leader. If it expires, nothing has been sent,
@@ -47,11 +53,61 @@ export class LeaderAccess {
   /** Calls `work` with a new connection to the leader, and closes the connection afterwards. */
   async withConnection<T>(work: (connection: Connection) => Promise<T>): Promise<T> {
     const connection = await this.#connect();
-    this.#hasReached = true;
     try {
       return await work(connection);
     } finally {
       connection.close();
+    }
+  }
+
+  /** Like `withConnection`, with a database open. */
+  withDatabase<T>(
+    name: string,
+    work: (database: DatabaseConnection, connection: Connection) => Promise<T>,
+  ): Promise<T> {
+    const [connect, { replaces }] = [() => this.#connect(), openFlag];
+    return this.#lend('connection', connect, async (connection) =>
+      work(await DatabaseConnection.open(connection, name, this.signal, {}, replaces), connection),
+    );
+  }
+
+  /** Calls `work` with a connection like that of `openDumps`. */
+  withDumps<T>(work: (dumps: DumpConnection) => Promise<T>): Promise<T> {
+    const [connect, reused] = [() => this.openDumps(), this.#idle?.dumps];
+    return this.#lend('dumps', connect, async (dumps) => {
+      if (dumps === reused) await dumps.confirmLeader();
+      return work(dumps);
+    });
+  }
+
+  /**
+   * Lets `withDatabase` and `withDumps` keep their connections until `work` ends. Finding the leader
+   * costs more than loading a small database.
+   */
+  async reusingConnections(work: () => Promise<void>): Promise<void> {
+    this.#idle = {};
+    await work().finally(() => {
+      for (const connection of Object.values(this.#idle ?? {})) connection.close();
+      this.#idle = undefined;
+    });
+  }
+
+  /** A connection is reused only if its work has succeeded. */
+  async #lend<K extends keyof Idle, T>(
+    kind: K,
+    open: () => Promise<Idle[K]>,
+    work: (connection: Idle[K]) => Promise<T>,
+  ): Promise<T> {
+    const idle: Partial<Idle> = this.#idle ?? {};
+    const kept: Idle[K] | undefined = idle[kind];
+    delete idle[kind];
+    const connection = kept ?? (await open());
+    try {
+      const result = await work(connection);
+      if (idle === this.#idle) idle[kind] ??= connection;
+      return result;
+    } finally {
+      if (idle[kind] !== connection) connection.close();
     }
   }
 
@@ -60,7 +116,9 @@ export class LeaderAccess {
     const limit = this.#firstWaitMs === undefined ? [] : [AbortSignal.timeout(this.#firstWaitMs)];
     const signal = anySignal(this.signal === undefined ? limit : [this.signal, ...limit]);
     try {
-      return await connectToLeader(this.#servers, signal, refusedForMs);
+      const connection = await connectToLeader(this.#servers, signal, refusedForMs);
+      this.#hasReached = true;
+      return connection;
     } catch (error) {
       if (limit[0]?.aborted !== true || this.#hasReached) throw error;
       throw DqliteError.of('notLeader', 'no leader was found in time');

@@ -1,6 +1,7 @@
-import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { errorTable, Failure } from '../base/errors.ts';
 import { loadHashing } from '../base/hashing.ts';
+import { internalHint } from '../base/sql-hints.ts';
+import { pageBytes } from '../protocol/commands.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import { loadCondition } from '../protocol/load-condition.ts';
 import { PagesDigest } from '../protocol/pages-digest.ts';
@@ -9,7 +10,7 @@ import { ClientError } from '../wire/client-error.ts';
 import type { Connection } from '../wire/connection.ts';
 import type { Settings } from './database-settings.ts';
 import { isUncertain, type LeaderAccess } from './leader-access.ts';
-import { LockedDatabase, schemaCookieOf } from './locked-database.ts';
+import { contentOf, LockedDatabase, schemaCookieOf } from './locked-database.ts';
 import { type ForeignIndex, withRebuiltCopy } from './rebuilt-copy.ts';
 
 /** An SQLite file with a page size of 4096 bytes. */
@@ -35,6 +36,8 @@ export interface LoadTarget {
   readonly replaces: Replaces;
   /** The settings that a new database gets. */
   readonly template?: Settings | undefined;
+  /** Only lets the leader refuse the load. The caller must check `replaces` itself. */
+  readonly isDryRun?: boolean | undefined;
   /** Called in each attempt once the database is open. A later drop makes the attempt fail. */
   readonly onOpen?: (() => Promise<unknown>) | undefined;
   /** Called with the number of pages that the leader has acknowledged. */
@@ -56,10 +59,32 @@ const maxInFlight = 8;
  * unknown. It is therefore safe to retry with `LeaderAccess.withRetries`.
  */
 export function loadFile(file: LoadedFile, to: LoadTarget): Promise<Loaded> {
+  return withFinalPages(file, to, (pages) => loadPages(pages, to));
+}
+
+/** Returns whether an existing database has the file's pages, or those that loading it would give. */
+export async function equalsFile(file: LoadedFile, to: LoadTarget): Promise<boolean> {
+  const content = await contentOf(to.leader, to.database);
+  const matches = async (source: LoadedFile): Promise<boolean> => {
+    const digest = new PagesDigest(await loadHashing());
+    for await (const pages of source.pages()) digest.add(pages);
+    return digest.content === content;
+  };
+  if (await matches(file)) return true;
+  return Boolean(file.foreignIndexes?.length) && withFinalPages(file, to, matches);
+}
+
+/** Calls `work` with the file, or with a copy in which the leader has rebuilt its foreign indexes. */
+function withFinalPages<T>(
+  file: LoadedFile,
+  to: LoadTarget,
+  work: (file: LoadedFile) => Promise<T>,
+): Promise<T> {
   const { foreignIndexes = [] } = file;
-  if (foreignIndexes.length === 0) return loadPages(file, to);
-  const upload = (database: string) => loadPages(file, { ...to, database, replaces: 'nothing' });
-  return withRebuiltCopy(to, foreignIndexes, upload, (copy) => loadPages(copy, to));
+  if (foreignIndexes.length === 0) return work(file);
+  const upload = (database: string) =>
+    loadPages(file, { ...to, database, replaces: 'nothing', isDryRun: false });
+  return withRebuiltCopy(to, foreignIndexes, upload, work);
 }
 
 async function loadPages(file: LoadedFile, to: LoadTarget): Promise<Loaded> {
@@ -68,12 +93,15 @@ async function loadPages(file: LoadedFile, to: LoadTarget): Promise<Loaded> {
   let cookie: bigint | undefined;
   let upload: Upload | undefined;
   try {
-    return await leader.withConnection(async (connection) => {
-      const database = await DatabaseConnection.open(connection, to.database, leader.signal);
+    return await leader.withDatabase(to.database, async (database, connection) => {
       cookie = await schemaCookieOf(database, leader.signal).catch(ignoreCorruption);
       await to.onOpen?.();
-      upload = new Upload(connection, file.pageCount, digest, to);
-      await upload.sendAll(file.pages());
+      // A write lock is refused if the disks are full, or there are too many databases.
+      if (to.isDryRun && cookie !== undefined)
+        await database.exec(`${internalHint}BEGIN IMMEDIATE; ROLLBACK`, [], leader.signal);
+      // A dry run must not send the last page, even of a file that has only one.
+      upload = new Upload(connection, Math.max(file.pageCount, to.isDryRun ? 2 : 0), digest, to);
+      await (to.isDryRun ? upload.sendFirstPage(file.pages()) : upload.sendAll(file.pages()));
       return { hasReplaced: cookie !== 0n };
     });
   } catch (error) {
@@ -160,6 +188,16 @@ class Upload {
     await this.#send(last.first, last.pages);
     this.isComplete = true;
     await this.#receiveUntil(0);
+  }
+
+  /** The leader checks its permissions and limits at the first page. The source checks itself. */
+  async sendFirstPage(parts: ReturnType<LoadedFile['pages']>): Promise<void> {
+    for await (const pages of parts) {
+      if (this.#digest.pageCount > 0) continue;
+      this.#digest.add(pages.subarray(0, pageBytes));
+      await this.#send(1, pages.subarray(0, pageBytes));
+      await this.#receiveUntil(0);
+    }
   }
 
   async #send(first: number, pages: Uint8Array): Promise<void> {

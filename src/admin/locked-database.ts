@@ -100,15 +100,12 @@ export class LockedDatabase {
 }
 
 /** Reads a whole database and returns its `PagesDigest.content`. */
-export async function contentOf(leader: LeaderAccess, name: string): Promise<bigint> {
-  const dumps = await leader.openDumps();
-  try {
+export function contentOf(leader: LeaderAccess, name: string): Promise<bigint> {
+  return leader.withDumps(async (dumps) => {
     const { chunks, digest } = await dumps.image(nameOfText(name));
     for await (const _chunk of chunks);
     return digest.content;
-  } finally {
-    dumps.close();
-  }
+  });
 }
 
 /** Returns SQLite's schema cookie, which increases whenever a file is loaded into the database. */

@@ -1,4 +1,3 @@
-import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { labelOf, replacedPragma } from '../base/missing-sql.ts';
 import { internalHint } from '../base/sql-hints.ts';
 import { quotedName } from '../base/sql-names.ts';
@@ -15,8 +14,7 @@ export interface SqlFeatures {
 /** Asks the leader with plain SQL, which every release and C dqlite answer. Creates no database. */
 export function askForSqlFeatures(leader: LeaderAccess, database: string): Promise<SqlFeatures> {
   return leader.withRetries(() =>
-    leader.withConnection(async (connection) => {
-      const opened = await DatabaseConnection.open(connection, database, leader.signal);
+    leader.withDatabase(database, async (opened) => {
       const list = async (pragma: string): Promise<string[][]> => {
         const found: string[][] = [];
         try {

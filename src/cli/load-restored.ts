@@ -115,7 +115,9 @@ function reportSettings(
 
 async function warnOfDamage(terminal: Terminal, name: string, path: string): Promise<void> {
   const options = { force: true, isQuick: false, name, signal: undefined };
-  await withSqliteFile(path, options, (file) => file.sound).catch((error: unknown) => {
+  await withSqliteFile(path, options, async (file) => {
+    for (const warning of await file.sound) say(terminal, warning);
+  }).catch((error: unknown) => {
     if (!isExpected(error)) throw error;
     say(
       terminal,

@@ -1,5 +1,5 @@
 import { once } from 'node:events';
-import { parentPort, workerData } from 'node:worker_threads';
+import { type MessagePort, parentPort } from 'node:worker_threads';
 import type { SqlFeatures } from '../admin/sql-features.ts';
 import { Failure, isExpected, UsageError } from '../base/errors.ts';
 import { labelOf } from '../base/missing-sql.ts';
@@ -10,16 +10,17 @@ import { describeMissing, flagsFor, type MissingFeature } from './missing-featur
 import type { OverlayFile } from './overlay-file.ts';
 import { OverlaySqlite } from './overlay-sqlite.ts';
 
-// The worker thread in which SQLite validates a file while the main thread uploads its pages.
+// The worker thread in which SQLite validates files, one at a time, while the main thread uploads
+// their pages.
 
-const { force, isQuick, name, path } = workerData as ExaminationData;
-const tell = (message: FromExamination): void => parentPort?.postMessage(message);
+const port = parentPort as MessagePort;
+const tell = (message: FromExamination): void => port.postMessage(message);
 
 let answer: Promise<SqlFeatures | undefined> | undefined;
 
 function serverFeatures(): Promise<SqlFeatures | undefined> {
-  if (answer === undefined && parentPort !== null) {
-    answer = once(parentPort, 'message').then(([features]) => features);
+  if (answer === undefined) {
+    answer = once(port, 'message').then(([features]) => features);
     tell({ type: 'ask' });
   }
   return Promise.resolve(answer);
@@ -31,8 +32,12 @@ async function missingOnServer(missing: MissingFeature[]): Promise<MissingFeatur
   return missing.filter(({ kind, name }) => !features?.all.includes(labelOf(kind, name)));
 }
 
-async function examine(): Promise<void> {
-  const sqlite = await OverlaySqlite.load();
+/** Returns the warnings about the file's rows. */
+async function examine(
+  sqlite: OverlaySqlite,
+  { force, isQuick, name, path }: ExaminationData,
+): Promise<readonly string[]> {
+  answer = undefined;
   let given: OverlayFile | undefined;
   try {
     const examined = new ExaminedFile(sqlite, path, name, true);
@@ -70,19 +75,26 @@ async function examine(): Promise<void> {
       image: { overlay: file.state, pageCount, missing, conversions, foreignIndexes },
     });
     if (image !== undefined) examined.check(isQuick, replaced);
+    return examined.violations;
   } finally {
     sqlite.close(given);
   }
 }
 
-examine().then(
-  () => {
-    // The thread is terminated once it has reported.
-    keepCompiledCode();
-    tell({ type: 'sound' });
-  },
-  (error: unknown) => {
-    if (!isExpected(error)) throw error;
-    tell({ type: 'refused', message: error.message, isUsage: error instanceof UsageError });
-  },
-);
+async function serve(): Promise<never> {
+  const loading = OverlaySqlite.load();
+  for (;;) {
+    const [[data], sqlite] = await Promise.all([once(port, 'message'), loading]);
+    try {
+      const violations = await examine(sqlite, data);
+      // The thread may be terminated once it has reported.
+      keepCompiledCode();
+      tell({ type: 'sound', violations });
+    } catch (error) {
+      if (!isExpected(error)) throw error;
+      tell({ type: 'refused', message: error.message, isUsage: error instanceof UsageError });
+    }
+  }
+}
+
+void serve();

@@ -1,4 +1,4 @@
-import { randomUUID } from 'node:crypto';
+import { hash, randomUUID } from 'node:crypto';
 import { existsSync, statSync } from 'node:fs';
 import type { Database } from '@sqlite.org/sqlite-wasm';
 import { Failure, UsageError } from '../base/errors.ts';
@@ -18,6 +18,7 @@ import { convertVectorIndexes, removeRandomRowids } from './libsql-file.ts';
 import { type MissingFeature, MissingFeatures } from './missing-features.ts';
 import type { OverlayFile } from './overlay-file.ts';
 import type { OverlaySqlite } from './overlay-sqlite.ts';
+import { describeViolations, violationPattern } from './violations.ts';
 
 /**
  * The size of SQLite's page cache. The integrity check looks up every row in every index, which is
@@ -28,6 +29,11 @@ const cacheKibibytes = 48 * 1024;
 const encodingAt = 56;
 const notADatabase = 26;
 const stepsPerCheck = 1000;
+/** SQLite's own limit on the findings of an integrity check. */
+const usualFindings = 100;
+
+/** What `singleQuoted` has started a thread for, by the schema's hash. Tenants share a few schemas. */
+const requoted = new Map<string, Map<string, string>>();
 
 /** Thrown if SQLite finds that a file is corrupt. */
 export class DamagedFile extends Failure {
@@ -37,8 +43,11 @@ export class DamagedFile extends Failure {
     const orSkip = finding.startsWith('malformed database schema')
       ? '. If its own program can read it, load it with `dqlited import --skip-check`'
       : '';
+    const orReindex = / index /.test(finding)
+      ? '. If only indexes are damaged, run REINDEX in its own program'
+      : '';
     super(
-      `SQLite cannot read ${name}, which is damaged (${finding}): copy it again, or import it with --skip-check and save its readable rows with \`dqlited sql DATABASE .dump\`${orSkip}`,
+      `SQLite cannot read ${name}, which is damaged (${finding}): copy it again, or import it with --skip-check and save its readable rows with \`dqlited sql DATABASE .dump\`${orSkip}${orReindex}`,
     );
     this.finding = finding;
   }
@@ -48,6 +57,8 @@ export class DamagedFile extends Failure {
 export class ExaminedFile {
   /** Notes for the user about the changes that were needed to make the file usable. */
   readonly conversions: string[] = [];
+  /** The warnings of `check` about rows that violate a type or NOT NULL. */
+  violations: readonly string[] = [];
   /** Whether the file comes straight from a cluster, judging by its header. */
   readonly isDump: boolean;
   readonly #sqlite: OverlaySqlite;
@@ -102,7 +113,9 @@ export class ExaminedFile {
    */
   async requote(): Promise<void> {
     const objects = this.#translatingErrors(() => schemaObjectsIn(this.#database));
-    const replacements = await singleQuoted(objects, isResolvedOnUse);
+    const key = hash('sha256', JSON.stringify(objects));
+    const replacements = requoted.get(key) ?? (await singleQuoted(objects, isResolvedOnUse));
+    requoted.set(key, replacements);
     const changed = this.#translatingErrors(() => replaceDefinitions(this.#database, replacements));
     this.conversions.push(
       ...changed.map((one) => `the double-quoted strings of the ${one} now have single quotes`),
@@ -135,7 +148,7 @@ export class ExaminedFile {
 
   /**
    * Runs SQLite's integrity check, and returns a description of each part that it had to skip. A row
-   * that violates a CHECK constraint does not count as corruption.
+   * that violates a type, NOT NULL or CHECK does not count as corruption.
    * @param isQuick only count index entries, instead of comparing them with the rows
    * @param replaced the definitions that differ on the servers. See `labelOf`
    * @param isOurs true if the other functions that dqlited adds are known to have built the indexes
@@ -161,23 +174,29 @@ export class ExaminedFile {
       indexes.some((index) => isAbout(finding, index)) ||
       columns.some(({ name }) => finding.endsWith(` value in ${name}`)) ||
       (virtual.length > 0 && finding.startsWith('unable to validate'));
-    const firstFinding = (): string | undefined => {
+    const violations = new Set<string>();
+    const firstDamage = (maxFindings: number): string | undefined => {
       this.#database.exec('PRAGMA ignore_check_constraints=ON');
-      // Each row may cause harmless findings, which must not use up SQLite's limit on them.
-      const maxFindings = indexes.length + columns.length > 0 ? 2 ** 31 - 1 : 100;
       const check = this.#database.prepare(
         `PRAGMA ${isQuick ? 'quick' : 'integrity'}_check(${maxFindings})`,
       );
+      let count = 0;
       try {
-        while (check.step()) if (!isHarmless(String(check.get(0)))) return String(check.get(0));
-        return undefined;
+        for (; check.step(); count++) {
+          const finding = String(check.get(0));
+          if (isHarmless(finding)) continue;
+          if (!violationPattern.test(finding)) return finding;
+          violations.add(finding);
+        }
       } finally {
         check.finalize();
       }
+      // Each row may cause findings that are not damage, and these must not hide one that is.
+      return count >= maxFindings && count < 2 ** 31 - 1 ? firstDamage(2 ** 31 - 1) : undefined;
     };
     const names = computed.map(({ name }) => name);
     const damage = this.#translatingErrors(() =>
-      withAddedFunctions(this.#sqlite.api, this.#database, names, firstFinding),
+      withAddedFunctions(this.#sqlite.api, this.#database, names, () => firstDamage(usualFindings)),
     );
     if (this.#file.hasGap) throw this.#truncatedError();
     if (damage !== undefined) {
@@ -186,6 +205,7 @@ export class ExaminedFile {
         damage.replace(/^\*\*\* .*\n/, '').split('\n')[0] ?? damage,
       );
     }
+    this.violations = this.#translatingErrors(() => describeViolations(this.#database, violations));
     const described = (what: string, needs: readonly string[]): string =>
       `${what}, which needs ${lacking(needs).join(' and ')}`;
     return [

@@ -6,7 +6,7 @@ import { DamagedFile } from './examined-file.ts';
 interface CheckOptions {
   readonly isQuick?: boolean | undefined;
   readonly replaced?: readonly string[] | undefined;
-  readonly onSkipped?: (parts: readonly string[]) => void;
+  readonly onPassed?: (skipped: readonly string[], violations: readonly string[]) => void;
 }
 
 /**
@@ -15,14 +15,14 @@ interface CheckOptions {
  */
 export async function findDamage(
   path: string,
-  { isQuick = false, onSkipped, replaced }: CheckOptions = {},
+  { isQuick = false, onPassed, replaced }: CheckOptions = {},
 ): Promise<string | undefined> {
   try {
     // An archive of 0.7.0 does not say what is replaced.
-    const skipped = await examine(path, (file) =>
-      file.check(isQuick, replaced, replaced !== undefined),
-    );
-    onSkipped?.(skipped);
+    await examine(path, (file) => {
+      const skipped = file.check(isQuick, replaced, replaced !== undefined);
+      onPassed?.(skipped, file.violations);
+    });
     return undefined;
   } catch (error) {
     if (error instanceof DamagedFile) return error.finding;

@@ -2,7 +2,7 @@ import type { ForeignIndex } from '../admin/rebuilt-copy.ts';
 import type { MissingFeature } from './missing-features.ts';
 import type { OverlayState } from './overlay-file.ts';
 
-/** The `workerData` of the thread that validates a file. */
+/** Asks the worker thread to validate a file. It takes the next one after `sound` or `refused`. */
 export interface ExaminationData {
   /** The absolute path of the file, with symlinks resolved. */
   readonly path: string;
@@ -29,11 +29,11 @@ export interface ExaminedImage {
  * The messages that the validating worker thread sends:
  * - `ask`: a request for the server's `SqlFeatures`, which the parent sends back, or `undefined`.
  * - `image`: the file in the form that a server accepts, sent as early as possible.
- * - `sound`: the integrity check has passed.
+ * - `sound`: the integrity check has passed, apart from the rows that `violations` warns of.
  * - `refused`: the file was rejected. No message follows this one.
  */
 export type FromExamination =
   | { readonly type: 'image'; readonly image: ExaminedImage }
   | { readonly type: 'ask' }
-  | { readonly type: 'sound' }
+  | { readonly type: 'sound'; readonly violations: readonly string[] }
   | { readonly type: 'refused'; readonly message: string; readonly isUsage: boolean };

@@ -26,6 +26,8 @@ export type SqliteFileOptions = Pick<ExaminationData, 'force' | 'isQuick'> & {
   readonly signal: AbortSignal | undefined;
   /** Called at most once, and only if the file depends on functions, collations or modules. */
   readonly askServer?: () => Promise<SqlFeatures>;
+  /** Saves starting a thread, which costs far more than validating a small file. */
+  readonly thread?: ExaminationThread | undefined;
 };
 
 /**
@@ -35,8 +37,8 @@ export type SqliteFileOptions = Pick<ExaminationData, 'force' | 'isQuick'> & {
 export interface SqliteFile extends LoadedFile {
   /** Returns the warnings to show once the file has been loaded into `database`. */
   warnings(database: string): string[];
-  /** Resolves once SQLite's integrity check has passed. */
-  readonly sound: Promise<void>;
+  /** Resolves once SQLite's integrity check has passed, to those of the warnings that it gave. */
+  readonly sound: Promise<readonly string[]>;
 }
 
 /**
@@ -47,7 +49,7 @@ export interface SqliteFile extends LoadedFile {
  */
 export async function withSqliteFile<T>(
   given: string,
-  { askServer, force, isQuick, name = given, signal }: SqliteFileOptions,
+  { askServer, force, isQuick, name = given, signal, thread }: SqliteFileOptions,
   work: (file: SqliteFile) => Promise<T>,
 ): Promise<T> {
   const path = await regularFile(given);
@@ -59,7 +61,8 @@ export async function withSqliteFile<T>(
       await refuseChanges();
       throw error;
     });
-  const examination = new Examination({ path, name, force, isQuick }, askServer);
+  const used = thread ?? new ExaminationThread();
+  const examination = new Examination(used.worker, { path, name, force, isQuick }, askServer);
   let file: OverlayFile | undefined;
   try {
     const { conversions, foreignIndexes, missing, overlay, pageCount } = await explained(
@@ -81,6 +84,7 @@ export async function withSqliteFile<T>(
     }
     const warnings = (database: string): string[] => [
       ...conversions,
+      ...examination.violations,
       ...(missing.length === 0
         ? []
         : [
@@ -89,31 +93,50 @@ export async function withSqliteFile<T>(
     ];
     return await work({ pageCount, pages, foreignIndexes, warnings, sound });
   } finally {
-    await examination.end();
+    if (used !== thread || !examination.isOver) await used.end();
     file?.close();
   }
 }
 
-/** A handle to the worker thread that validates a file. */
-class Examination {
-  readonly image: Promise<ExaminedImage>;
-  readonly sound: Promise<void>;
-  hasFailed = false;
-  readonly #worker: Worker;
+/** A worker thread that validates one file at a time. It starts on demand, also after `end`. */
+export class ExaminationThread {
+  #worker: Worker | undefined;
 
-  constructor(workerData: ExaminationData, askServer: SqliteFileOptions['askServer']) {
+  get worker(): Worker {
     // Disable descriptor tracking, because the files that the worker opens must stay open after it
     // exits.
-    const worker = new Worker(workerEntry, { workerData, trackUnmanagedFds: false });
-    this.#worker = worker;
+    this.#worker ??= new Worker(workerEntry, { trackUnmanagedFds: false });
+    return this.#worker;
+  }
+
+  async end(): Promise<void> {
+    await this.#worker?.terminate();
+    this.#worker = undefined;
+  }
+}
+
+/** The validation of one file on a worker thread. */
+class Examination {
+  readonly image: Promise<ExaminedImage>;
+  readonly sound: Promise<readonly string[]>;
+  violations: readonly string[] = [];
+  hasFailed = false;
+  /** Whether the thread is ready for another file. */
+  isOver = false;
+
+  constructor(worker: Worker, data: ExaminationData, askServer: SqliteFileOptions['askServer']) {
+    worker.removeAllListeners('error').removeAllListeners('message').postMessage(data);
     this.sound = new Promise((resolve, reject) => {
       worker.on('error', reject).on('message', (message: FromExamination) => {
+        this.isOver = message.type === 'sound' || message.type === 'refused';
         if (message.type === 'ask') {
           Promise.resolve(askServer?.()).then((features) => worker.postMessage(features), reject);
+        } else if (message.type === 'sound') {
+          this.violations = message.violations;
+          resolve(message.violations);
+        } else if (message.type === 'refused') {
+          reject(message.isUsage ? new UsageError(message.message) : new Failure(message.message));
         }
-        if (message.type === 'sound') resolve();
-        if (message.type !== 'refused') return;
-        reject(message.isUsage ? new UsageError(message.message) : new Failure(message.message));
       });
     });
     this.image = new Promise((resolve, reject) => {
@@ -125,10 +148,6 @@ class Examination {
         reject(error);
       });
     });
-  }
-
-  async end(): Promise<void> {
-    await this.#worker.terminate();
   }
 }
 

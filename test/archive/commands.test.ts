@@ -12,6 +12,7 @@ import { dumpHash } from '../support/dump-hash.ts';
 import { nightlyOnly } from '../support/settings.ts';
 import { steadyDaemon } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
+import { siteFor } from '../undo/site.ts';
 import { hashOfFile, sqlite3 } from './restored.ts';
 
 t.setTimeout(240_000);
@@ -57,6 +58,19 @@ t.test('a program that knows only the documents restores a database', async (t) 
   const script = join(import.meta.dirname, 'restore_by_hand.py');
   execFileSync('python3', [script, join(to, cluster), 'app', String(Date.now()), file]);
   t.equal(hashOfFile(file), hash);
+});
+
+t.test('rows that violate their type fail neither a verification nor a restore', async (t) => {
+  const site = await siteFor(t);
+  await site.commits(
+    'app',
+    `CREATE TABLE t (zip integer); INSERT INTO t VALUES (10115);
+    PRAGMA writable_schema=ON; UPDATE sqlite_schema SET sql = 'CREATE TABLE t (zip text)'`,
+  );
+  const warned = { code: 0, err: /rows violate the definition of t.zip \(type\)/ };
+  t.match(await dqlited(['backup', 'verify', ...site.from]), warned);
+  const restore = ['restore', ...site.from, '--database', 'app', '--as', 'copy', ...site.servers];
+  t.match(await dqlited(restore), warned);
 });
 
 // This test damages the archive, so it must be the last to use it.

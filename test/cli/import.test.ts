@@ -164,6 +164,46 @@ t.test('a file that is cut off or damaged replaces nothing', async (t) => {
   t.match(await load('quick', file('bad'), '--quick-check'), { code: 0 });
 });
 
+/** Changes definitions but no rows, like libSQL's ALTER COLUMN. */
+const redefine = (path: string, from: string, to: string): string =>
+  sqlite(
+    path,
+    `PRAGMA writable_schema=ON; UPDATE sqlite_schema SET sql = replace(sql, '${from}', '${to}')`,
+  );
+
+t.test('rows that violate a type or NOT NULL are imported, with a repair that works', async (t) => {
+  const path = file('altered');
+  sqlite(
+    path,
+    `CREATE TABLE "a.b" (id INTEGER PRIMARY KEY, zip integer, name text /* n */, kind text /* k */);
+    CREATE INDEX by_zip ON "a.b" (zip); CREATE TABLE s (n text /* s */) STRICT; INSERT INTO s VALUES ('7');
+    INSERT INTO "a.b" SELECT value, 10000 + value, nullif(value % 2, 0), NULL FROM generate_series(1, 200);
+    CREATE TABLE z (v, w); INSERT INTO z VALUES (1, 2); CREATE INDEX last ON z (v)`,
+  );
+  redefine(path, 'zip integer', 'zip text');
+  redefine(path, '/* n */', 'NOT NULL');
+  redefine(path, '/* k */', "NOT NULL DEFAULT ''plain''");
+  redefine(path, 'text /* s */', 'integer');
+  const { code, err } = await load('altered', path);
+  t.equal(code, 0, err);
+  t.match(err, 'a.b.zip (type), a.b.name (NOT NULL), a.b.kind (NOT NULL)');
+  t.match(err, 's.n (type)');
+  // With a change feed, SQLite deletes a table's rows one by one, and so needs intact indexes.
+  await dqlited(['database', 'set', '-s', daemon.address, 'altered', 'changes', 'on']);
+  const repair =
+    err
+      .match(/^ {2}.*/gm)
+      ?.join('\n')
+      .replace('<value>', "'none'") ?? '';
+  t.match(await sql('altered', repair), { code: 0, err: '' });
+  t.match(await contentOf('altered'), ",'10002','none','plain')");
+
+  // Hundreds of violations come before this finding.
+  redefine(path, 'z (v)', 'z (w)');
+  t.match(await findDamage(path), /missing from index last/);
+  t.match(await load('altered', path), { code: 1, err: /is damaged .* REINDEX/ });
+});
+
 t.test('pages that change on their way replace nothing', async (t) => {
   const proxy = await FaultyProxy.before(t, [daemon.address]);
   proxy.arm({ afterBytes: 100_000, flips: true });

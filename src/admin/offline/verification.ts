@@ -29,7 +29,10 @@ export interface VerifyRequest {
   /** Runs SQLite's integrity check on a file. Resolves to undefined if the file is sound. */
   readonly findDamage: (
     path: string,
-    options: { replaced: readonly string[] | undefined; onSkipped(parts: readonly string[]): void },
+    options: {
+      replaced: readonly string[] | undefined;
+      onPassed(skipped: readonly string[], violations: readonly string[]): void;
+    },
   ) => Promise<string | undefined>;
 }
 
@@ -51,6 +54,8 @@ export interface Verification extends Restored {
   readonly key: string | undefined;
   /** The parts of the databases that the integrity check could not cover. */
   readonly unchecked: readonly string[];
+  /** The warnings about rows that violate a type or NOT NULL, which the archive has kept faithfully. */
+  readonly violations: readonly string[];
   /** The databases in the newest state. */
   readonly databases: readonly { readonly name: string; readonly pages: number }[];
 }
@@ -95,12 +100,15 @@ async function verifyTimeline(
     const databases = [];
     const findings: string[] = [];
     const unchecked: string[] = [];
+    const violations: string[] = [];
     for (const [name, file] of files.existing) {
       file.finish();
       const damage = await findDamage(file.path, {
         replaced,
-        onSkipped: (parts) =>
-          unchecked.push(...parts.map((part) => `in ${textOfName(name)}: ${part}`)),
+        onPassed: (skipped, warnings) => {
+          unchecked.push(...skipped.map((part) => `in ${textOfName(name)}: ${part}`));
+          violations.push(...warnings.map((warning) => `${textOfName(name)}: ${warning}`));
+        },
       });
       if (damage !== undefined) {
         findings.push(
@@ -122,6 +130,7 @@ async function verifyTimeline(
       alone: snapshots.length - compared,
       periods,
       unchecked,
+      violations,
       databases,
     };
   });

@@ -38,6 +38,21 @@ export function fileNameOf(name: string, withHash = false): string {
 }
 
 /**
+ * Reverses `fileNameOf`, as text. A file that it cannot have named keeps its name, without the
+ * extension. Returns undefined if the name was truncated, or is not text.
+ */
+export function databaseOfFile(file: string): string | undefined {
+  const stem = file.slice(0, file.lastIndexOf('.'));
+  const escaped = nameOfText(stem).replace(/%-[\da-f]{16}$/, '');
+  const hasHash = escaped !== nameOfText(stem);
+  const name = escaped.replace(/%([\dA-F]{2})/g, (_, hex) =>
+    Buffer.from(hex, 'hex').toString('latin1'),
+  );
+  if (fileNameOf(name, hasHash) !== file) return hasHash ? undefined : stem;
+  return nameOfText(textOfName(name)) === name ? textOfName(name) : undefined;
+}
+
+/**
  * Returns the real path for a new SQLite file. Symbolic links are resolved, since that is where
  * SQLite looks for the journal.
  * @throws UsageError if the path is a directory or a device

@@ -155,6 +155,7 @@ function verificationLines(found: Verification, isQuick: boolean): string[] {
     `timeline ${timeline} is ${encryptionText(found.key ?? noKey)}`,
     `the databases pass SQLite's ${isQuick ? 'quick' : 'integrity'} check${found.unchecked.length > 0 ? ', except for these parts, which only "PRAGMA integrity_check" on a server can check' : ''}`,
     ...found.unchecked.map((part) => `skipped ${part}`),
+    ...found.violations,
     comparedMs === undefined
       ? 'no server has recorded digests of its databases since the newest snapshot'
       : `the pages match the digests that a server recorded at ${textOf(comparedMs)}`,

@@ -2,19 +2,12 @@ import { type Command, Option } from 'commander';
 import { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { isExistsError } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
-import { type LoadedFile, type LoadTarget, loadFile } from '../../admin/load.ts';
-import { askForSqlFeatures } from '../../admin/sql-features.ts';
+import { type LoadTarget, loadFile } from '../../admin/load.ts';
 import { UsageError } from '../../base/errors.ts';
 import { pageBytes } from '../../protocol/commands.ts';
-import { withSqliteFile } from '../../sqlite-file/sqlite-file.ts';
-import { uncheckedFile } from '../../sqlite-file/unchecked-file.ts';
 import { signalOf } from '../../wire/deadline.ts';
-import {
-  type ConfirmOptions,
-  confirmReplacingDatabase,
-  notReplaced,
-  yesOption,
-} from '../confirm.ts';
+import { confirmReplacingDatabase, notReplaced, wouldAsk, yesOption } from '../confirm.ts';
+import { type ImportOptions, withImportedFile } from '../imported-file.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
 import { type ServersOptions, withServers } from '../shared-options.ts';
@@ -24,13 +17,6 @@ import { tableOptions } from '../table-import/table-options.ts';
 /** The default --timeout of an import. */
 export const importTimeoutMs = 3_600_000;
 
-/** The options for importing an SQLite file. */
-export interface ImportOptions extends ServersOptions, ConfirmOptions {
-  readonly force?: boolean;
-  readonly quickCheck?: boolean;
-  readonly skipCheck?: boolean;
-}
-
 /**
  * Adds `dqlited import DB FILE`, which replaces a database with an SQLite file, or loads a file's
  * rows into a table.
@@ -39,11 +25,19 @@ export function addImportCommand(program: Command, terminal: Terminal): void {
   const command = program
     .command('import')
     .description('load an SQLite file as a database, or CSV or JSON into a table')
-    .argument('<database>', 'name of the database; an SQLite file replaces its content')
+    .argument('[database]', 'name of the database; an SQLite file replaces its content')
     .argument(
-      '<file>',
+      '[file]',
       'an SQLite file; with --table, a CSV or JSON file (optionally gzipped), or "-" for stdin',
     )
+    .addOption(
+      new Option(
+        '--all <DIR>',
+        "load every SQLite file in a directory, or the data directory of libSQL's server",
+      ).conflicts('table'),
+    )
+    .option('--prefix <TEXT>', 'with --all, put this before the name of each database')
+    .option('--dry-run', 'check the file and show what would be loaded; load nothing')
     .addOption(
       new Option(
         '--force',
@@ -68,25 +62,42 @@ export function addImportCommand(program: Command, terminal: Terminal): void {
       `
 The import is atomic: clients see the old contents until the whole file has been loaded. If the command fails or is
 interrupted before the commit, nothing changes. A corrupt file is rejected. To run an SQL script, use \`dqlited sql\`.
+--all skips the databases that equal their files, so it can be run again. It replaces one that differs only with --yes.
 
 Examples:
   dqlited import app app.db
+  dqlited import --all data.sqld --prefix tenant- --dry-run
   dqlited import app customers.csv --table customers
   dqlited import app statement.csv --table payments --dry-run
   jq -c '.events[]' log.json | dqlited import app - --table events`,
     );
-  const forTables = tableOptions();
+  const forTables = tableOptions().filter(({ long }) => long !== '--dry-run');
   for (const option of forTables) command.addOption(option);
   withServers(command, importTimeoutMs).action(
-    async (database: string, path: string, options: ImportOptions & Partial<TableOptions>) => {
-      const { table } = options;
-      if (table !== undefined) return importRows(terminal, database, path, { ...options, table });
+    async (
+      database: string | undefined,
+      path: string | undefined,
+      options: ImportOptions & Partial<TableOptions> & { readonly all?: string },
+    ) => {
+      const { all, table } = options;
       const given = forTables.find(
         (option) => command.getOptionValueSource(option.attributeName()) === 'cli',
       );
-      if (given !== undefined) throw new UsageError(`${given.long} needs --table NAME`);
-      const declined = 'nothing was imported';
-      const replaces = await confirmReplacingDatabase(terminal, options, database, declined);
+      if (given !== undefined && table === undefined)
+        throw new UsageError(`${given.long} needs --table NAME`);
+      if (all !== undefined) {
+        if (database !== undefined)
+          throw new UsageError('--all takes only the name of a directory');
+        return (await import('../import-all.ts')).importAll(terminal, all, options);
+      }
+      if (options.prefix !== undefined) throw new UsageError('--prefix needs --all DIR');
+      if (database === undefined || path === undefined)
+        throw new UsageError('name a database and a file, or use --all DIR');
+      if (table !== undefined) return importRows(terminal, database, path, { ...options, table });
+      const replaces =
+        options.dryRun && wouldAsk(terminal, options)
+          ? 'anything'
+          : await confirmReplacingDatabase(terminal, options, database, 'nothing was imported');
       return importFile(terminal, database, path, { replaces }, options);
     },
   );
@@ -141,30 +152,30 @@ export async function importFile(
   database: string,
   path: string,
   target: Pick<LoadTarget, 'onOpen' | 'replaces' | 'template'>,
-  { dial, force = false, quickCheck = false, servers, skipCheck, timeout }: ImportOptions,
+  options: ImportOptions,
 ): Promise<void> {
-  const signal = signalOf({ timeoutMs: timeout });
-  const leader = new LeaderAccess(servers, dial, signal);
-  const upload = async (file: LoadedFile): Promise<void> => {
+  const { dial, dryRun: isDryRun, servers, timeout } = options;
+  const leader = new LeaderAccess(servers, dial, signalOf({ timeoutMs: timeout }));
+  await withImportedFile(path, { database, leader }, options, async (file) => {
     const bytes = file.pageCount * pageBytes;
     const bar = new ProgressBar(terminal, database);
     const onProgress = (pages: number): void => bar.show(pages * pageBytes, bytes);
     const { hasReplaced } = await leader
       .withRetries(
         announcingRetries(terminal, () =>
-          loadFile(file, { ...target, leader, database, onProgress }).finally(() => bar.end()),
+          loadFile(file, { ...target, leader, database, isDryRun, onProgress }).finally(() =>
+            bar.end(),
+          ),
         ),
       )
       .catch((error: unknown) => {
         throw isExistsError(error) ? notReplaced(database) : error;
       });
     const replacing = hasReplaced ? ', replacing its previous contents' : '';
-    say(terminal, `loaded ${bytes} bytes into ${database}${replacing}`);
-  };
-  if (skipCheck) return upload(await uncheckedFile(path));
-  const askServer = () => askForSqlFeatures(leader, database);
-  await withSqliteFile(path, { askServer, force, isQuick: quickCheck, signal }, async (file) => {
-    await upload(file);
-    for (const warning of file.warnings(database)) say(terminal, warning);
+    say(
+      terminal,
+      `${isDryRun ? 'would load' : 'loaded'} ${bytes} bytes into ${database}${replacing}`,
+    );
+    for (const warning of file.warnings?.(database) ?? []) say(terminal, warning);
   });
 }

@@ -1,0 +1,143 @@
+import { Databases, isExistsError } from '../admin/databases.ts';
+import { LeaderAccess } from '../admin/leader-access.ts';
+import { equalsFile, type LoadedFile, type LoadTarget, loadFile } from '../admin/load.ts';
+import { errorTable, Failure, isExpected } from '../base/errors.ts';
+import { ExaminationThread } from '../sqlite-file/sqlite-file.ts';
+import { ClientError } from '../wire/client-error.ts';
+import { signalOf } from '../wire/deadline.ts';
+import { databaseFilesIn } from './database-files.ts';
+import { leaderFor } from './each-database.ts';
+import { explain } from './failure.ts';
+import { type ImportedFile, type ImportOptions, withImportedFile } from './imported-file.ts';
+import { compareNames } from './migrate/migration-names.ts';
+import { groupedBy, someOf } from './migrate/some-of.ts';
+import { StepProgress } from './output/step-progress.ts';
+import { say, type Terminal } from './output/terminal.ts';
+import { firstReply, selectedServers } from './running-server.ts';
+
+/** How many files are in progress at once. Each has a thread with SQLite's page cache. */
+const concurrency = 4;
+
+const outcomes = ['imported', 'replaced', 'unchanged', 'different', 'failed', 'not tried'] as const;
+type Outcome = (typeof outcomes)[number];
+type Warning = { readonly database: string; readonly text: string };
+
+/**
+ * Imports each SQLite file of a directory, unless its database equals it already.
+ * @throws Failure at the end, if any database does not equal its file
+ */
+export async function importAll(
+  terminal: Terminal,
+  directory: string,
+  options: ImportOptions,
+): Promise<void> {
+  const { dial, dryRun = false, prefix = '', servers, timeout } = options;
+  const { files, ignored } = await databaseFilesIn(directory);
+  if (ignored.length > 0)
+    say(terminal, `ignored, without an extension like .db: ${someOf(ignored)}`);
+  const listed = await new Databases(leaderFor(options)).list();
+  const existing = new Set(listed.map(({ name }) => name));
+  let room = dryRun ? (await maxDatabases(terminal, options)) - existing.size : Infinity;
+  const signal = signalOf({ timeoutMs: timeout });
+  const results: Outcome[] = [];
+  const warnings: Warning[] = [];
+  const fatal: unknown[] = [];
+  const progress = new StepProgress(terminal);
+  const report = (line: string): void => {
+    progress.clear();
+    say(terminal, line);
+  };
+  const remaining = files.values();
+  const work = async (leader: LeaderAccess, thread: ExaminationThread): Promise<void> => {
+    for (const { name, path } of remaining) {
+      progress.show(`${results.length} of ${files.length} files`);
+      const database = prefix + name;
+      const exists = existing.has(database);
+      const load = async (file: ImportedFile): Promise<Outcome> => {
+        await file.sound;
+        const outcome = await settle(file, { database, leader }, exists, options);
+        if (!exists && --room < 0) throw new Failure(errorTable.tooManyDatabases.message);
+        const texts = file.warnings?.('the database') ?? [];
+        if (outcome === 'different') report(`${database} exists, and differs from ${path}`);
+        else warnings.push(...texts.map((text) => ({ database, text })));
+        return outcome;
+      };
+      try {
+        if (name === undefined)
+          throw new Failure('its name is cut off or not text: import it alone');
+        results.push(await withImportedFile(path, { database, leader }, options, load, thread));
+      } catch (error) {
+        const code = error instanceof ClientError ? error.code : undefined;
+        if (code === 'timeout' || code === 'noLeader' || !isExpected(error)) fatal.push(error);
+        else report(`${path} failed: ${explain(error, {}).line}`);
+        results.push('failed');
+      }
+      if (fatal.length > 0) break;
+    }
+    await thread.end();
+  };
+  const leaders = Array.from(
+    { length: concurrency },
+    () => new LeaderAccess(servers, dial, signal),
+  );
+  await Promise.all(
+    leaders.map((one) => one.reusingConnections(() => work(one, new ExaminationThread()))),
+  ).finally(() => progress.end());
+  for (const _file of remaining) results.push('not tried');
+  summarize(terminal, results, warnings, dryRun);
+  if (fatal.length > 0) throw fatal[0];
+  const left = results.filter((one) => one === 'different' || one === 'failed').length;
+  const summary = `${left} of ${files.length} files ${dryRun ? 'would not be' : 'were not'} imported`;
+  if (results.includes('different'))
+    throw new Failure(
+      `${summary}: --yes replaces the databases that differ, and loses their changes`,
+    );
+  if (left > 0) throw new Failure(summary);
+}
+
+/** Prints each warning once, with all of its databases, and then counts the outcomes. */
+function summarize(
+  terminal: Terminal,
+  results: Outcome[],
+  warnings: Warning[],
+  isDry: boolean,
+): void {
+  for (const [text, group] of groupedBy(warnings, (warning) => warning.text)) {
+    const names = group.map(({ database }) => database).sort(compareNames);
+    say(terminal, `${text}\n  in ${names.join(' ')}`);
+  }
+  const counts = outcomes
+    .filter((outcome) => results.includes(outcome))
+    .map((outcome) => `${results.filter((one) => one === outcome).length} ${outcome}`);
+  const mood = isDry ? 'nothing was loaded; a real run would report: ' : '';
+  say(terminal, mood + counts.join(', '));
+}
+
+/** Returns the servers' --max-databases, or Infinity for a user who may not read their settings. */
+async function maxDatabases(terminal: Terminal, options: ImportOptions): Promise<number> {
+  const servers = await selectedServers(options, terminal.environment);
+  const reply = await firstReply(servers, (server) => server.ask('settings')).catch(() => {});
+  return Number(reply?.value.find(({ name }) => name === 'maxDatabases')?.value ?? Infinity);
+}
+
+/** Loads a file, unless its database equals it, or has tables that the user has not given up. */
+async function settle(
+  file: LoadedFile,
+  target: Pick<LoadTarget, 'database' | 'leader'>,
+  exists: boolean,
+  options: ImportOptions,
+): Promise<Outcome> {
+  const [{ database, leader }, { dryRun: isDryRun, yes }] = [target, options];
+  const replaces = yes ? 'anything' : 'empty';
+  const to: LoadTarget = { ...target, isDryRun, replaces, onProgress: () => {} };
+  if (exists && (await leader.withRetries(() => equalsFile(file, to)))) return 'unchanged';
+  if (exists && !yes && (await new Databases(leader).hasTables(database))) return 'different';
+  try {
+    const { hasReplaced } = await leader.withRetries(() => loadFile(file, to));
+    return hasReplaced ? 'replaced' : 'imported';
+  } catch (error) {
+    // Another client has created the database since it was listed.
+    if (isExistsError(error) && !exists) return settle(file, target, true, options);
+    throw error;
+  }
+}
