@@ -1,13 +1,14 @@
 /**
- * Measures what the number of tenants costs. bench/README.md explains the three parts. The servers
+ * Measures what the number of tenants costs. bench/README.md explains the parts. The servers
  * run on the Node.js that runs this program.
  *
- *   node --import=tsx bench/many-tenants.ts [sign-up] [spread] [cluster] [--before COMMIT]
- *     [--spread 150,2000] [--tenants 100000] [--few 1000] [--rounds 7]
+ *   node --import=tsx bench/many-tenants.ts [sign-up] [spread] [cluster] [one-server]
+ *     [--before COMMIT] [--spread 150,2000] [--tenants 100000] [--few 1000] [--rounds 7]
+ *     [--memory 256MiB] [--rest 120]
  */
 import { delimiter, dirname } from 'node:path';
 import { parseArgs } from 'node:util';
-import { measureCluster } from './lib/many-tenants/cluster.ts';
+import { measureCluster, measureOneServer } from './lib/many-tenants/cluster.ts';
 import { compareSignUps } from './lib/many-tenants/sign-up.ts';
 import { compareSpread } from './lib/many-tenants/spread.ts';
 import { checkoutOf } from './lib/systems/kinds.ts';
@@ -21,13 +22,19 @@ const { positionals, values } = parseArgs({
     tenants: { type: 'string', default: '100000' },
     few: { type: 'string', default: '1000' },
     rounds: { type: 'string', default: '7' },
+    memory: { type: 'string' },
+    /** In seconds. */
+    rest: { type: 'string', default: '120' },
   },
 });
 const rounds = Number(values.rounds);
+const { memory } = values;
+const sizes = { tenants: Number(values.tenants), memory, restMs: Number(values.rest) * 1000 };
 const parts: Readonly<Record<string, () => Promise<void>>> = {
   'sign-up': () => compareSignUps(checkoutOf(values.before), rounds),
   spread: () => compareSpread(values.spread.split(',').map(Number), rounds),
-  cluster: () => measureCluster(Number(values.tenants), Number(values.few), rounds),
+  cluster: () => measureCluster(sizes, Number(values.few), rounds),
+  'one-server': () => measureOneServer(sizes),
 };
 
 // Exiting kills the servers and removes their files.

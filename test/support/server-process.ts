@@ -34,10 +34,12 @@ export interface ServerCommand {
   readonly port: number;
   /** The text that the server prints on stdout when it is ready. */
   readonly ready: string;
+  /** After this long, a server that is not ready is killed. */
+  readonly startTimeoutMs?: number;
   readonly environment?: Readonly<Record<string, string | undefined>>;
 }
 
-const startTimeoutMs = 60_000;
+const defaultStartTimeoutMs = 60_000;
 const stopTimeoutMs = 20_000;
 const maximumLogBytes = 64 << 20;
 
@@ -61,7 +63,7 @@ export function launchServer(description: ServerCommand): {
   const server = new Child(child, description.port);
   running.add(child);
   child.once('exit', () => running.delete(child));
-  return { server, ready: server.untilReady(description.ready) };
+  return { server, ready: server.untilReady(description) };
 }
 
 /**
@@ -136,7 +138,10 @@ class Child implements ServerProcess {
     return Number(/VmRSS:\s+(\d+) kB/.exec(status)?.[1] ?? 0) * 1024;
   }
 
-  async untilReady(ready: string): Promise<void> {
+  async untilReady({
+    ready,
+    startTimeoutMs = defaultStartTimeoutMs,
+  }: ServerCommand): Promise<void> {
     let output = '';
     const said = new Promise<'ready'>((resolve) => {
       this.#child.stdout?.on('data', (bytes: Buffer) => {

@@ -14,9 +14,16 @@ export interface Site {
   stop(): Promise<void>;
 }
 
+interface SiteOptions {
+  readonly checkout?: string;
+  readonly preload?: string;
+  readonly flags?: readonly string[];
+}
+
 /** Runs one round, and returns the CPU time of one operation in milliseconds. */
 export type Side = () => Promise<number>;
 
+export const patienceMs = 1_200_000;
 const warmUpRounds = 3;
 
 /**
@@ -25,13 +32,17 @@ const warmUpRounds = 3;
  */
 export async function startSite(
   count: number,
-  { checkout, preload }: { readonly checkout?: string; readonly preload?: string } = {},
+  { checkout, preload, flags = [] }: SiteOptions = {},
 ): Promise<Site> {
-  const servers = TestCluster.in(directoryUntilExit(), ['--busy-poll', '0']);
+  const servers = TestCluster.in(directoryUntilExit(), ['--busy-poll', '0', ...flags]);
   servers.command = checkout && join(checkout, 'bin/dqlited');
-  if (preload !== undefined) servers.commandLine = (one) => daemonCommand({ ...one, preload });
+  if (preload !== undefined)
+    servers.commandLine = (one) => ({
+      ...daemonCommand({ ...one, preload }),
+      startTimeoutMs: patienceMs,
+    });
   await servers.populate(count);
-  const client = await connectCluster({ servers: servers.addresses, timeoutMs: 300_000 });
+  const client = await connectCluster({ servers: servers.addresses, timeoutMs: patienceMs });
   return {
     servers,
     client,
