@@ -1,4 +1,6 @@
+import { errorTable } from '../base/error-table.ts';
 import { textOfName } from '../protocol/kinds.ts';
+import type { ResponseOf } from '../protocol/responses.ts';
 import { Connection } from '../wire/connection.ts';
 import type { Dial } from '../wire/socket.ts';
 
@@ -23,6 +25,17 @@ export interface ListedDatabase {
   readonly schema: string | undefined;
 }
 
+export interface ListOptions {
+  readonly withSchemas?: boolean;
+  /** Lists only the databases after this `exactName`. */
+  readonly after?: string | undefined;
+  /** Lists no more than this many. A server of 0.9.0 or earlier ignores the limit. */
+  readonly limit?: number;
+}
+
+/** The number of databases in one response, which the server encodes without a pause. */
+export const databasesPerList = 5000;
+
 /**
  * Lists the databases on the server at `address`, sorted by name. The server need not be the
  * leader.
@@ -31,29 +44,67 @@ export async function listDatabases(
   address: string,
   signal: AbortSignal | undefined,
   dial: Dial,
+  options?: ListOptions,
 ): Promise<readonly ListedDatabase[]> {
   const connection = await Connection.open(address, signal, dial);
-  return listDatabasesOn(connection, signal).finally(() => connection.close());
+  return listDatabasesOn(connection, signal, options).finally(() => connection.close());
 }
 
 /** Like `listDatabases`, on an open connection. */
 export async function listDatabasesOn(
   connection: Connection,
   signal: AbortSignal | undefined,
-  withSchemas = false,
+  { withSchemas = false, after = '', limit = Number.POSITIVE_INFINITY }: ListOptions = {},
 ): Promise<readonly ListedDatabase[]> {
-  connection.send({ kind: 'list', format: withSchemas ? 4n : 2n });
+  const format = withSchemas ? 4n : 2n;
+  const listed: ListedDatabase[] = [];
+  while (listed.length < limit) {
+    const size = Math.min(databasesPerList, limit - listed.length);
+    connection.send({
+      kind: 'listPage',
+      format,
+      limit: size,
+      after: listed.at(-1)?.exactName ?? after,
+    });
+    const response = await connection.receive(signal);
+    if (response.kind === 'failure' && response.code === errorTable.unrecognizedSchema.wire) {
+      const all = await listAtOnce(connection, signal, format);
+      return all.filter(({ exactName }) => exactName > after);
+    }
+    const kind = withSchemas ? 'databasesWithUsedBytes' : 'databasesWithTables';
+    const { databases } = connection.expect(response, kind);
+    listed.push(...databases.map(listedOf));
+    if (databases.length < size) break;
+  }
+  return listed;
+}
+
+/** Asks a server that has no pages. */
+async function listAtOnce(
+  connection: Connection,
+  signal: AbortSignal | undefined,
+  format: bigint,
+): Promise<ListedDatabase[]> {
+  connection.send({ kind: 'list', format });
   let response = await connection.receive(signal);
   // A server that does not know a format answers in the first one.
-  const isOlder = withSchemas && response.kind === 'databases';
+  const isOlder = format === 4n && response.kind === 'databases';
   if (isOlder) {
     connection.send({ kind: 'list', format: 3n });
     response = await connection.receive(signal);
   }
   const detailed = isOlder ? 'databasesWithSchemas' : 'databasesWithUsedBytes';
-  const kind = withSchemas ? detailed : 'databasesWithTables';
-  const { databases } = connection.expect(response, kind);
-  const listed = databases.map((database) => ({
+  const { databases } = connection.expect(
+    response,
+    format === 4n ? detailed : 'databasesWithTables',
+  );
+  return databases.map(listedOf).sort((a, b) => (a.exactName < b.exactName ? -1 : 1));
+}
+
+function listedOf(
+  database: ResponseOf<'databasesWithTables'>['databases'][number],
+): ListedDatabase {
+  return {
     name: textOfName(database.name),
     exactName: database.name,
     sizeBytes: database.sizeBytes,
@@ -61,6 +112,5 @@ export async function listDatabasesOn(
     writtenMs: database.writtenMs === 0 ? undefined : database.writtenMs,
     tables: database.tables,
     schema: ('schema' in database && String(database.schema)) || undefined,
-  }));
-  return listed.sort((a, b) => (a.name < b.name ? -1 : 1));
+  };
 }

@@ -7,7 +7,7 @@ import type { Connection } from '../wire/connection.ts';
 import { pause } from '../wire/deadline.ts';
 import { connectToLeader, refusedForMs, ServerList } from '../wire/leader.ts';
 import type { Dial } from '../wire/socket.ts';
-import { type ListedDatabase, listDatabasesOn } from './database-list.ts';
+import { type ListedDatabase, type ListOptions, listDatabasesOn } from './database-list.ts';
 import { DumpConnection } from './dump.ts';
 
 const retryPauseMs = 100;
@@ -143,14 +143,14 @@ export class LeaderAccess {
   }
 
   /** Lists the databases, as of every write that was acknowledged before this call. */
-  listDatabases(withSchemas = false): Promise<readonly ListedDatabase[]> {
+  listDatabases(options?: ListOptions): Promise<readonly ListedDatabase[]> {
     return this.withConnection(async (connection) => {
       // See `DumpConnection.confirmLeader`.
       connection.send({ kind: 'newestEntry', after: 0 });
       const response = await connection.receive(this.signal);
       if (response.kind === 'failure' && response.code !== errorTable.unrecognizedSchema.wire)
         throw ClientError.ofFailure(response.code, response.message);
-      return listDatabasesOn(connection, this.signal, withSchemas);
+      return listDatabasesOn(connection, this.signal, options);
     });
   }
 

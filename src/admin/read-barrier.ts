@@ -32,10 +32,12 @@ export async function readBarrier(
 
 /** All databases share one log, so a linearizable read of any of them covers the others. */
 async function isCurrent(address: string, dial: Dial, signal: AbortSignal): Promise<boolean> {
-  const [any] = await listDatabases(address, signal, dial);
+  const [any] = await listDatabases(address, signal, dial, { limit: 1 });
   if (any === undefined) {
     // There is nothing to read, so the server is current only if the leader has no databases either.
-    return (await new LeaderAccess([address], dial, signal).listDatabases()).length === 0;
+    return (
+      (await new LeaderAccess([address], dial, signal).listDatabases({ limit: 1 })).length === 0
+    );
   }
   const connection = await Connection.open(address, signal, dial);
   try {

@@ -7,7 +7,7 @@ const itemsPerStep = 2048;
  * @param count how many of the first results are wanted
  */
 export function* sortInSteps<Item, Selected>(
-  items: readonly Item[],
+  items: Iterable<Item>,
   select: (item: Item) => Selected | undefined,
   compare: (one: Selected, other: Selected) => number,
   count = Number.POSITIVE_INFINITY,
@@ -17,12 +17,16 @@ export function* sortInSteps<Item, Selected>(
   const merged = (first: Selected[], second: Selected[]): Selected[] =>
     // The built-in sort merges sorted runs in linear time.
     first.concat(second).sort(compare).slice(0, count);
-  for (let at = 0; at < items.length; at += itemsPerStep) {
-    if (at > 0) yield;
-    const selected = items.slice(at, at + itemsPerStep).map((item) => select(item));
-    const present = selected.filter((one) => one !== undefined);
+  const rest = items[Symbol.iterator]();
+  for (let next = rest.next(); next.done !== true; ) {
+    if (runs.length > 0) yield;
+    const present: Selected[] = [];
+    for (let taken = 0; taken < itemsPerStep && next.done !== true; taken++, next = rest.next()) {
+      const selected = select(next.value);
+      if (selected !== undefined) present.push(selected);
+    }
     let run = merged([], present);
-    const isLast = at + itemsPerStep >= items.length;
+    const isLast = next.done === true;
     while (runs.length > 0 && (isLast || (runs.at(-1)?.length ?? 0) <= 2 * run.length)) {
       yield;
       run = merged(runs.pop() ?? [], run);

@@ -84,13 +84,15 @@ export async function findLocalServer(
 ): Promise<Status | undefined> {
   const options = command.opts<LocalServerOptions>();
   if (options.dataDir !== undefined) {
-    const status = await askLocalServer(options, environment, 'status');
+    const status = await askLocalServer(options, environment, 'status', { limit: 0 });
     command.setOptionValueWithSource('servers', [addressOf(status)], 'default');
     return status;
   }
   const named = settings.address.kind.read(environment[variableOf('address')] ?? '');
   const address = 'value' in named ? named.value : await usualAddress(environment);
-  const found = await askLocalServer(probeOptions, environment, 'status').catch(ignoreFailure);
+  const found = await askLocalServer(probeOptions, environment, 'status', { limit: 0 }).catch(
+    ignoreFailure,
+  );
   // Use the status only if it came from the server at `address`. The server found through the data
   // directory may be a different one.
   const status = address === undefined || found?.address === address ? found : undefined;

@@ -3,6 +3,9 @@ import type { Status } from '../observe/status.ts';
 import type { Terminal } from './output/terminal.ts';
 import { firstReply, type RunningServerOptions, selectedServers } from './running-server.ts';
 
+/** The number of databases that a status names. `dqlited database list` has them all. */
+const namedDatabases = 1000;
+
 /** Fetches the status and cluster overview of the first selected server that responds. */
 export async function serverOverview(
   options: RunningServerOptions,
@@ -11,7 +14,7 @@ export async function serverOverview(
   const { value } = await firstReply(
     await selectedServers(options, environment),
     async (server) => ({
-      status: await server.ask('status'),
+      status: await server.ask('status', { limit: namedDatabases }),
       cluster: await server.ask('overview'),
     }),
   );

@@ -10,6 +10,7 @@ import {
 import { areValidHosts } from '../security/certificates/holder.ts';
 import type { InvitationMade, InvitationRequest } from '../security/certificates/invitations.ts';
 import { type OperationRequest, Refusal, type Visibility } from './operation-row.ts';
+import type { DatabaseQuery } from './status.ts';
 
 const defaultLimit = 100;
 
@@ -58,6 +59,13 @@ export function statementQuery({ identity, query }: OperationRequest): Statement
   const database = databaseOf(query);
   if (database !== undefined && !sees(identity, database)) throw refusal(identity, 'see', database);
   return { database, sort: sort as StatementSort, limit: Number(limit) };
+}
+
+/** @throws Refusal */
+export function databaseQuery({ query }: OperationRequest): DatabaseQuery {
+  const { after, limit, prefix } = Object.fromEntries(query);
+  if (!/^\d{1,15}$/.test(limit ?? '0')) throw malformed('limit must be a whole number');
+  return { after, prefix, limit: limit === undefined ? undefined : Number(limit) };
 }
 
 function databaseOf(query: URLSearchParams): string | undefined {

@@ -9,6 +9,7 @@ import type { SettingStatus } from './live-settings.ts';
 import type { Load } from './load.ts';
 import type { LoadSample } from './load-history.ts';
 import {
+  databaseQuery,
   mayWrite,
   serveInvitation,
   serveReset,
@@ -24,9 +25,12 @@ import {
 } from './operation-row.ts';
 import type { LogEntry } from './server-log.ts';
 import type { SlowText } from './slow-statements.ts';
-import type { ArchiveContents, Status } from './status.ts';
+import type { ArchiveContents, DatabaseQuery, Status } from './status.ts';
 
-type DatabaseFilter = (database: string) => boolean;
+export type DatabaseFilter = (database: string) => boolean;
+
+/** The arguments of an operation that lists databases. */
+type Listing = [query?: DatabaseQuery, sees?: DatabaseFilter];
 
 const prometheusText = 'text/plain; version=0.0.4; charset=utf-8';
 
@@ -36,14 +40,14 @@ const prometheusText = 'text/plain; version=0.0.4; charset=utf-8';
  * An argument named `by` is the operator's name, for the log and the audit trail.
  */
 export const operationTable = {
-  status: operation<Status>({
+  status: operation<Status, Listing>({
     ...diagnostic('/api/status', 'login'),
-    async serve(run, { visibility }) {
-      const isVisible = await visibility();
-      const status = await run();
+    encode: (query = {}) => inQuery(query),
+    async serve(run, request) {
+      const isVisible = await request.visibility();
+      const status = await run(databaseQuery(request), filterOf(isVisible));
       return {
         ...status,
-        databases: status.databases.filter((database) => isVisible({ database })),
         leases: status.leases.filter(isVisible),
         statements: status.statements.filter(isVisible),
       };
@@ -96,13 +100,12 @@ export const operationTable = {
   load: operation<Load>({ ...diagnostic('/api/load', 'login'), revive: bucketLimits }),
   /** Returns the load of the last half hour, oldest first. */
   history: operation<readonly LoadSample[]>(diagnostic('/api/history', 'login')),
-  databases: operation<readonly DatabaseStatus[]>({
+  databases: operation<readonly DatabaseStatus[], Listing>({
     ...diagnostic('/api/databases', 'login'),
-    async serve(run, { identity, visibility }) {
-      const isVisible = await visibility();
-      return (await run())
-        .filter(({ name }) => isVisible({ database: name }))
-        .map((database) => ({ ...database, mayWrite: mayWrite(identity, database.name) }));
+    encode: (query = {}) => inQuery(query),
+    async serve(run, request) {
+      const page = await run(databaseQuery(request), filterOf(await request.visibility()));
+      return page.map((one) => ({ ...one, mayWrite: mayWrite(request.identity, one.name) }));
     },
   }),
   /** Returns up to 1000 connected clients, active ones first. */
@@ -228,6 +231,11 @@ export type DatabaseStatus = Readonly<DatabaseUse> & {
 
 function diagnostic(path: string, needs: OperationRow['needs']) {
   return { path, needs, isDiagnostic: true } as const;
+}
+
+/** Returns undefined for a user who sees everything, so that the databases need no counting. */
+function filterOf(isVisible: Visibility): DatabaseFilter | undefined {
+  return isVisible({}) ? undefined : (database) => isVisible({ database });
 }
 
 function inQuery(parameters: object): { query: string } {

@@ -64,7 +64,10 @@ export type Status = {
   /** The findings of the background scrub. See --scrub-interval. */
   readonly scrub: ScrubStatus;
   readonly connections: number;
+  /** The names that the request's `DatabaseQuery` selects. */
   readonly databases: readonly string[];
+  /** The number of all databases. A server of 0.9.0 or earlier names them all instead. */
+  readonly databaseCount?: number;
   /** The leases of `dqlited run --exclusive`. */
   readonly leases: readonly LeaseStatus[];
   /**
@@ -239,3 +242,11 @@ export type ExtensionStatus = {
   readonly functions: readonly string[];
   readonly collations: readonly string[];
 };
+
+/** Selects a page of this server's databases, in the order of their names. The default is all. */
+export interface DatabaseQuery {
+  readonly prefix?: string | undefined;
+  /** The last name of the previous page. */
+  readonly after?: string | undefined;
+  readonly limit?: number | undefined;
+}

@@ -11,6 +11,8 @@ export interface UsageQuery {
   readonly limit?: number | undefined;
   /** The `next` of the previous page. */
   readonly cursor?: string | undefined;
+  /** If true, `total` may be too low. In the order of names, a page then costs only its own length. */
+  readonly skipsTotal?: boolean | undefined;
 }
 
 /** What a database's clients have used since it was created, on all members. */

@@ -50,10 +50,12 @@ const loginSchema = extensionSchema + 1;
 /** The schema number that turns a PREPARE message into dqlited's own `script` request. */
 const scriptSchema = extensionSchema + 1;
 /**
- * The schema numbers that turn a DUMP message into dqlited's own `list` and `checkedDump` requests.
+ * The schema numbers that turn a DUMP message into dqlited's own `list`, `checkedDump` and
+ * `listPage` requests.
  */
 const listSchema = extensionSchema + 1;
 const checkedDumpSchema = extensionSchema + 2;
+const listPageSchema = extensionSchema + 3;
 /**
  * The schema numbers that turn a DESCRIBE message into one of dqlited's own requests: for a page,
  * for a database's settings, or for change feed records.
@@ -352,6 +354,12 @@ export const requestTable = {
     schemas: [listSchema],
     doc: 'Lists the databases on this server that the client may read. The format, 1 to 4, selects the response.',
     fields: { format: uint64 },
+  },
+  listPage: {
+    type: 15,
+    schemas: [listPageSchema],
+    doc: 'Like `list`, but lists the first `limit` databases whose names follow `after` in byte order. A shorter response is the last page.',
+    fields: { format: uint64, limit: count64, after: nameText },
   },
   cluster: {
     type: 16,

@@ -1,4 +1,5 @@
 import type { Index } from '../base/ids.ts';
+import { SortedNames } from '../base/sorted-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { internalNames } from '../protocol/internal-files.ts';
 import type { PageStore } from '../vfs/page-store.ts';
@@ -12,6 +13,12 @@ export interface CatalogDependencies {
   readonly limits: StateMachineLimits;
 }
 
+/** The names that start with `prefix` and are not below `first`. Both are encoded like names. */
+export interface NameRange {
+  readonly first?: string | undefined;
+  readonly prefix?: string | undefined;
+}
+
 /**
  * The set of this server's databases, by name. It creates them on demand and removes those that are
  * empty.
@@ -19,6 +26,9 @@ export interface CatalogDependencies {
 export class Catalog {
   readonly #deps: CatalogDependencies;
   readonly #replicas = new Map<string, Replica>();
+  readonly #names = new SortedNames();
+  /** Includes each of `#replicas` that is active or has received part of a transaction. */
+  readonly #busy = new Set<Replica>();
   /** Those of `#replicas` that are not in the log. They keep the set up to date themselves. */
   readonly #unreplicated = new Set<Replica>();
 
@@ -31,13 +41,19 @@ export class Catalog {
   }
 
   /**
-   * Returns the databases that are visible to clients and operators, that is, all except the
-   * internal ones.
+   * Yields the databases that are visible to clients and operators, that is, all except the internal
+   * ones, in the order of their names' bytes. The caller may pause: see `SortedNames.from`.
    */
-  visible(): Replica[] {
-    const replicas = [...this.#replicas.values()];
-    for (const replica of this.#internal()) replicas.splice(replicas.indexOf(replica), 1);
-    return replicas;
+  *visible({ first = '', prefix = '' }: NameRange = {}): Generator<Replica, void> {
+    for (const name of this.#names.from(first > prefix ? first : prefix)) {
+      if (!name.startsWith(prefix)) return;
+      const replica = this.#replicas.get(name);
+      if (replica !== undefined && !isReserved(name, replica)) yield replica;
+    }
+  }
+
+  get visibleCount(): number {
+    return this.#replicas.size - this.#internal().length;
   }
 
   #internal(): Replica[] {
@@ -49,9 +65,12 @@ export class Catalog {
 
   /** See `Replica.isActive`. */
   active(): Replica[] {
-    const active: Replica[] = [];
-    for (const replica of this.#replicas.values()) if (replica.isActive) active.push(replica);
-    return active;
+    for (const replica of this.#busy) this.#releaseIfIdle(replica);
+    return [...this.#busy].filter(({ isActive }) => isActive);
+  }
+
+  #releaseIfIdle(replica: Replica): void {
+    if (!replica.isActive && !replica.hasParts) this.#busy.delete(replica);
   }
 
   /** The databases to include in a snapshot. */
@@ -81,6 +100,14 @@ export class Catalog {
     const { limits, store } = this.#deps;
     const replica = new Replica(new Database(store, name), limits, replicated, this.#unreplicated);
     this.#replicas.set(name, replica);
+    this.#names.add(name);
+    return replica;
+  }
+
+  /** Like `obtain`, for a session, a transaction or a part of one. */
+  use(name: string): Replica {
+    const replica = this.obtain(name, false);
+    this.#busy.add(replica);
     return replica;
   }
 
@@ -90,8 +117,10 @@ export class Catalog {
    */
   disposeOf(replica: Replica): void {
     const { database } = replica;
+    this.#releaseIfIdle(replica);
     if (!replica.disposable || this.#replicas.get(database.name) !== replica) return;
     this.#replicas.delete(database.name);
+    this.#names.delete(database.name);
     this.#unreplicated.delete(replica);
     replica.endLifetime('drop');
     database.close();
@@ -107,11 +136,12 @@ export class Catalog {
    * never arrive.
    */
   dropParts(): void {
-    for (const replica of this.#replicas.values()) if (replica.dropParts()) this.disposeOf(replica);
+    for (const replica of this.#busy) if (replica.dropParts()) this.disposeOf(replica);
   }
 
   /** Removes the databases that are not in the snapshot that was just restored. */
   replaceBy(restored: ReadonlySet<Database>, index: Index): void {
+    this.#busy.clear();
     for (const [name, old] of this.#replicas) {
       const { database } = old;
       const isRestored = restored.has(database);
@@ -129,6 +159,7 @@ export class Catalog {
         continue;
       }
       this.#replicas.delete(name);
+      this.#names.delete(name);
       database.pinForCuts();
       if (database.pinCount === 0) {
         database.close();

@@ -81,8 +81,8 @@ export class OwnEntries {
     assert(leadership.leadingTerm !== undefined, 'only a leader has transactions');
     assert(!leadership.latest?.transferring, 'nothing is proposed while leadership is handed over');
     const { database } = transaction;
-    const replica = catalog.replicas.get(database.name);
-    assert(replica?.database === database, 'the database was not replaced');
+    const replica = catalog.use(database.name);
+    assert(replica.database === database, 'the database was not replaced');
     replica.captured(transaction);
     trace?.(`${by}: changed ${counted(transaction.changedPages, 'page')}`);
     this.proposals.add(new Outgoing(replica, transaction, by, encoded, standsAlone));

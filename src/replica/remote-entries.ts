@@ -24,7 +24,7 @@ import type { Replica } from './replica.ts';
 export type Completed = (replica: Replica, index: Index, timeMs: number) => void;
 
 export interface RemoteEntriesDependencies {
-  readonly catalog: Pick<Catalog, 'obtain' | 'replicas'>;
+  readonly catalog: Pick<Catalog, 'obtain' | 'replicas' | 'use'>;
   readonly deltaCodec: DeltaCodec | undefined;
   readonly commits: Pick<CommitStream, 'needsEachEntry'>;
   readonly onCompleted: Completed;
@@ -152,7 +152,7 @@ export class RemoteEntries {
 
   #takePart(part: CommandOf<'part'>, { index }: Entry): void {
     this.finish();
-    const replica = this.#deps.catalog.obtain(part.name, false);
+    const replica = this.#deps.catalog.use(part.name);
     replica.applyPart(part, part.pages);
     this.#arriving = replica;
     if (part.last) this.#deps.onCompleted(replica, index, Number(part.time));
@@ -165,7 +165,7 @@ export class RemoteEntries {
   #takePartInLog({ data, index }: Entry, pages: PagesInLog): void {
     const part = decodePartHead(data);
     this.finish();
-    const replica = this.#deps.catalog.obtain(part.name, false);
+    const replica = this.#deps.catalog.use(part.name);
     replica.applyPart(part, { numbers: part.numbers, pages });
     if (part.last) this.#deps.onCompleted(replica, index, part.timeMs);
   }

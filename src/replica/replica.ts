@@ -108,6 +108,11 @@ export class Replica {
     return this.users > 0 || this.#transactions > 0;
   }
 
+  /** True if only some of the log entries of a large transaction have arrived. */
+  get hasParts(): boolean {
+    return this.#arrivedParts > 0;
+  }
+
   /** True if the database is empty and unused, and can therefore be removed. */
   get disposable(): boolean {
     const { database } = this;

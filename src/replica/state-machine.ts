@@ -8,7 +8,7 @@ import type { CheckpointedMachine, HeldCheckpoint } from '../vfs/checkpoint/chec
 import type { SpeculativeTransaction } from '../vfs/files/paged-database.ts';
 import { Cut } from '../vfs/versions/cut.ts';
 import { Applier } from './applier.ts';
-import { Catalog } from './catalog.ts';
+import { Catalog, type NameRange } from './catalog.ts';
 import { Checkpointing } from './checkpointing.ts';
 import { CommitStream, type Commits } from './commit-stream.ts';
 import { DatabaseSettings } from './database-settings.ts';
@@ -190,9 +190,13 @@ export class SqlStateMachine implements CheckpointedMachine {
     return this.#catalog.replicas;
   }
 
-  /** Like `replicas`, but without the server's internal databases. */
-  visibleReplicas(): Replica[] {
-    return this.#catalog.visible();
+  /** See `Catalog.visible`. */
+  visibleReplicas(range?: NameRange): Generator<Replica, void> {
+    return this.#catalog.visible(range);
+  }
+
+  get visibleCount(): number {
+    return this.#catalog.visibleCount;
   }
 
   /** Returns the committed versions of all databases. The caller must release the cut. */
@@ -210,7 +214,7 @@ export class SqlStateMachine implements CheckpointedMachine {
    * that does not exist is created in memory, and removed again by `close` if it is still empty.
    */
   open(name: string): Replica {
-    const replica = this.#catalog.obtain(name, false);
+    const replica = this.#catalog.use(name);
     replica.users++;
     return replica;
   }

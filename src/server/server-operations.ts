@@ -11,14 +11,20 @@ import { type Health, healthOf } from '../observe/health.ts';
 import type { LiveSettings, SettingStatus } from '../observe/live-settings.ts';
 import type { Load } from '../observe/load.ts';
 import { LoadHistory, type LoadSample } from '../observe/load-history.ts';
-import type { ClientStatus, DatabaseStatus, Killed, Operations } from '../observe/operations.ts';
+import type {
+  ClientStatus,
+  DatabaseFilter,
+  DatabaseStatus,
+  Killed,
+  Operations,
+} from '../observe/operations.ts';
 import { overviewOf } from '../observe/overview.ts';
 import { type CertificateEnds, isLockedOut, ownConditions } from '../observe/own-conditions.ts';
 import { RecentOverview } from '../observe/recent-overview.ts';
 import type { LogEntry } from '../observe/server-log.ts';
 import { sharedSettings } from '../observe/shared-settings.ts';
 import type { SlowStatements, SlowText } from '../observe/slow-statements.ts';
-import type { ArchiveContents, Status } from '../observe/status.ts';
+import type { ArchiveContents, DatabaseQuery, Status } from '../observe/status.ts';
 import { reasonForNoLeader, serverStatuses, toleratedFailures } from '../observe/status-report.ts';
 import type { SnapshotProgress, SnapshotRequest } from '../protocol/backup.ts';
 import { ownCapabilities } from '../protocol/capabilities.ts';
@@ -51,7 +57,12 @@ import {
 import type { ClusterEntry } from './cluster-entry.ts';
 import { contendedDatabases } from './contended-databases.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
-import { mapDatabases, namedDatabases, statusOfDatabase } from './database-statuses.ts';
+import {
+  countDatabases,
+  mapDatabases,
+  namedDatabases,
+  statusOfDatabase,
+} from './database-statuses.ts';
 import { LeaderProbe } from './leader-probe.ts';
 import { extensionStatuses, sharedSql } from './load-sql.ts';
 import type { Replication } from './replication.ts';
@@ -113,8 +124,9 @@ export class ServerOperations implements Operations {
     this.#meter?.close();
   }
 
-  async status(): Promise<Status> {
-    return (await this.#statusOf(await this.#modules.replication.raft.status())).status;
+  async status(query: DatabaseQuery = {}, sees?: DatabaseFilter): Promise<Status> {
+    const node = await this.#modules.replication.raft.status();
+    return (await this.#statusOf(node, query, sees)).status;
   }
 
   /** Extends this server's report with what other members need to build their cluster overview. */
@@ -284,7 +296,7 @@ export class ServerOperations implements Operations {
     return { metricsText, ProcessMeter };
   }
 
-  async metrics(sees: (database: string) => boolean = () => true): Promise<string> {
+  async metrics(sees: DatabaseFilter = () => true): Promise<string> {
     const { access, directory } = this.#modules.resources;
     const { gateway, sql } = this.#modules;
     const { raft, store } = this.#modules.replication;
@@ -292,7 +304,7 @@ export class ServerOperations implements Operations {
     this.#meter ??= new ProcessMeter();
     await this.#probeLeader();
     const node = await raft.status();
-    const { health, status } = await this.#statusOf(node);
+    const { health, status } = await this.#statusOf(node, { limit: 0 });
     return metricsText({
       status,
       health,
@@ -303,7 +315,7 @@ export class ServerOperations implements Operations {
       auditEvents: access.audit.counts,
       requestsUnderWay: gateway.busySessionCount,
       subscriptions: this.#modules.subscriptions.counts,
-      databaseCount: status.databases.length,
+      databaseCount: gateway.shared.machine.visibleCount,
       namedDatabases: await namedDatabases(gateway.shared, sees),
       clientBytes: gateway.shared.clientMemory.heldBytes,
       pageBytes: store.memory.residentPages * pageBytes,
@@ -423,9 +435,9 @@ export class ServerOperations implements Operations {
     return { problem };
   }
 
-  databases(): Promise<DatabaseStatus[]> {
+  databases(query: DatabaseQuery = {}, sees?: DatabaseFilter): Promise<DatabaseStatus[]> {
     const { shared } = this.#modules.gateway;
-    return mapDatabases(shared, (replica) => statusOfDatabase(shared, replica));
+    return mapDatabases(shared, query, sees, (replica) => statusOfDatabase(shared, replica));
   }
 
   async #probeLeader(): Promise<void> {
@@ -460,9 +472,16 @@ export class ServerOperations implements Operations {
     });
   }
 
-  async #statusOf(node: RaftThreadStatus): Promise<{ status: Status; health: Health }> {
+  async #statusOf(
+    node: RaftThreadStatus,
+    query: DatabaseQuery,
+    sees?: DatabaseFilter,
+  ): Promise<{ status: Status; health: Health }> {
     const { shared } = this.#modules.gateway;
-    const databases = await mapDatabases(shared, ({ database }) => textOfName(database.name));
+    const databases = await mapDatabases(shared, query, sees, ({ database }) =>
+      textOfName(database.name),
+    );
+    const databaseCount = await countDatabases(shared, sees);
     const { config } = this.#deps;
     const { directory, disk, identity, listener, protection, tls } = this.#modules.resources;
     const { machine, raft, scrub } = this.#modules.replication;
@@ -515,6 +534,7 @@ export class ServerOperations implements Operations {
       scrub: scrub.status,
       connections: listener.connectionCount,
       databases,
+      databaseCount,
       leases: leaseStatuses(this.#modules.replication.pageServer.leases.committed),
       longestTurns: { main: this.#turns.longest, raft: node.longestTurn },
       statements: gateway.runningStatements().slice(0, 100),

@@ -61,9 +61,8 @@ export class StoredStringsCheck {
   }
 
   async #checkAll(term: Term): Promise<void> {
-    const replicas = this.#machine.visibleReplicas();
-    let needsMark = replicas.length > maxRereadDatabases;
-    for (const { database } of replicas) {
+    let needsMark = this.#machine.visibleCount > maxRereadDatabases;
+    for (const { database } of this.#machine.visibleReplicas()) {
       await nextTurn();
       if (this.#termToCheck() !== term) return;
       const objects = objectsIfQuoted(database);

@@ -217,7 +217,7 @@ t.test(
     const app = await harness.open('app');
     await app.exec('CREATE TABLE t(x)');
     t.strictSame(machine.settings.of('app'), defaults, 'its rows are not taken for settings');
-    t.ok(machine.visibleReplicas().some(({ database }) => database.name === name));
+    t.ok([...machine.visibleReplicas()].some(({ database }) => database.name === name));
     app.send(change('app', 'changes', 'on'));
     t.match(show(await app.next()), /^failure 14 .*database rename/);
     const old = await harness.open(name);
@@ -226,6 +226,6 @@ t.test(
     app.send(change('app', 'changes', 'on'));
     await app.expect('settings');
     t.equal(machine.settings.of('app').changes, true);
-    t.notOk(machine.visibleReplicas().some(({ database }) => database.name === name));
+    t.notOk([...machine.visibleReplicas()].some(({ database }) => database.name === name));
   },
 );

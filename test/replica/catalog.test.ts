@@ -16,7 +16,7 @@ t.test('snapshots hold the written databases, and clients see all but internal o
     ['app'],
   );
   t.strictSame(
-    catalog.visible().map(({ database }) => database.name),
+    [...catalog.visible()].map(({ database }) => database.name),
     ['app', 'opened'],
   );
   t.end();
@@ -50,8 +50,9 @@ t.test('an empty database is removed, but never its successor of the same name',
 t.test('an abandoned transaction removes only a database that it would have created', (t) => {
   const catalog = newCatalog();
   catalog.obtain('idle', false);
+  catalog.obtain('old', true);
   for (const name of ['old', 'new'])
-    catalog.obtain(name, name === 'old').applyPart({ number: 0, last: false }, [headerPage(1)]);
+    catalog.use(name).applyPart({ number: 0, last: false }, [headerPage(1)]);
   catalog.dropParts();
   t.strictSame([...catalog.replicas.keys()], ['idle', 'old']);
   t.end();

@@ -79,7 +79,7 @@ t.test('the settings of a database are hidden, and are deleted after it', (t) =>
   server.machine.settings.set('a', 'changes', 'on');
   server.commit();
   t.strictSame(
-    server.machine.visibleReplicas().map(({ database }) => database.name),
+    [...server.machine.visibleReplicas()].map(({ database }) => database.name),
     ['a'],
   );
   server.write('a', deletion);

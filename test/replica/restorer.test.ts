@@ -51,7 +51,7 @@ function setUp({ hasStarted = true } = {}) {
 t.test('entries that arrive during a restore are applied after it, in order', async (t) => {
   const { catalog, events, restorer, restore, finish } = setUp();
   t.notOk(restorer.hold([1]));
-  const partial = catalog.obtain('partial', false);
+  const partial = catalog.use('partial');
   partial.applyPart({ number: 0, last: false }, [headerPage(1)]);
   catalog.obtain('old', true);
   await restore(5);

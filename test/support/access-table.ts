@@ -63,6 +63,10 @@ export const rows: Readonly<Record<string, Row>> = {
   cluster: { send: request.cluster(1), allowed: accepted },
   logs: { send: frame(16, uint64(1), 128), allowed: accepted },
   list: { send: frame(15, uint64(1), 129), allowed: accepted },
+  listPage: {
+    send: frame(15, Buffer.concat([uint64(1), uint64(10), uint64(0)]), 131),
+    allowed: accepted,
+  },
   describe: { send: request.describe(), allowed: accepted },
   interrupt: { send: request.interrupt(), allowed: accepted },
   newestEntry: { send: request.newestEntry(), allowed: accepted },

@@ -191,7 +191,7 @@ export class TestCluster {
   }
 
   status(node: Node): Promise<Status> {
-    return askControl(node.directory, 'status', 10_000);
+    return askControl(node.directory, 'status', 10_000, { limit: 1000 });
   }
 
   /** Waits until each role has exactly the given number of members. */

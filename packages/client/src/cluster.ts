@@ -124,12 +124,12 @@ export class Cluster {
 
   /** Yields the databases that this client may see, with their size and usage. */
   async *list(
-    filter: Omit<UsageQuery, 'cursor' | 'limit'> = {},
+    filter: Omit<UsageQuery, 'cursor' | 'limit' | 'skipsTotal'> = {},
     options: CallOptions = {},
   ): AsyncGenerator<DatabaseUsage, void> {
     let cursor: string | undefined;
     do {
-      const query = { ...filter, cursor, limit: databasesPerPage };
+      const query = { ...filter, cursor, limit: databasesPerPage, skipsTotal: true };
       const page = await this.#onLeader(options, 'repeatable', (leader, deadline) =>
         fetchUsage(leader, query, deadline),
       );

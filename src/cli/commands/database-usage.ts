@@ -64,7 +64,8 @@ async function totalsMatching(
   const found: NamedTotals[] = [];
   let cursor: string | undefined;
   do {
-    const page = await databases.usage({ ...filter, cursor, limit: databasesPerPage });
+    const query = { ...filter, cursor, limit: databasesPerPage, skipsTotal: true };
+    const page = await databases.usage(query);
     for (const { name, totals } of page.databases) {
       if (!totals) throw new Failure(errorTable.noUsageMeter.message);
       if (expression.test(name)) found.push({ name, ...totals });

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { ListedDatabase } from '../../admin/database-list.ts';
+import { databasesPerList, type ListedDatabase } from '../../admin/database-list.ts';
 import type { Settings } from '../../admin/database-settings.ts';
 import { Databases } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
@@ -100,10 +100,21 @@ function addList(group: Command, terminal: Terminal): void {
       'list the databases with their size, table count, a hash of the schema, and the time of the last write',
     )
     .action(async (options: ServersOptions & { readonly json?: boolean }) => {
-      const leader = leaderOf(options);
-      const listed = await leader.withRetries(() => leader.listDatabases(true));
+      const listed = await listAll(options);
       await print(terminal, options.json ? `${toJson(listed.map(asJson))}\n` : tableOf(listed));
     });
+}
+
+/** Each page has the whole timeout, so that the number of databases cannot exhaust it. */
+async function listAll(options: ServersOptions): Promise<ListedDatabase[]> {
+  const pages: (readonly ListedDatabase[])[] = [];
+  do {
+    const leader = leaderOf(options);
+    const after = pages.at(-1)?.at(-1)?.exactName;
+    const page = { withSchemas: true, after, limit: databasesPerList };
+    pages.push(await leader.withRetries(() => leader.listDatabases(page)));
+  } while (pages.at(-1)?.length === databasesPerList);
+  return pages.flat();
 }
 
 interface SettingsOptions extends ServersOptions, ConfirmOptions {

@@ -53,7 +53,7 @@ Example:
       const { environment } = terminal;
       const { server, value: status } = await firstReply(
         await selectedServers(options, environment),
-        (one) => one.ask('status'),
+        (one) => one.ask('status', { limit: 0 }),
       );
       const { address, dataDir, tls } = status;
       if (tls === undefined) {

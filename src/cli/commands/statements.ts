@@ -154,7 +154,7 @@ async function reset(
 
 /** @throws Failure if the name is probably mistyped */
 async function checkKnown(server: RunningServer, database: string): Promise<void> {
-  const { databases, isWitness } = await server.ask('status');
+  const { databases, isWitness } = await server.ask('status', { prefix: database, limit: 1 });
   if (isWitness || databases.includes(database)) return;
   // A database that is only queried has statistics before its first write creates it.
   const { count } = await server.ask('statements', { database, limit: 1, sort: 'total' });

@@ -196,10 +196,10 @@ function turnsText({ longestTurns }: Status): string {
   return `${turns.join(', ')}, in the last minute`;
 }
 
-function databasesText({ databases }: Status): string {
+function databasesText({ databases, databaseCount = databases.length }: Status): string {
   const names = databases.slice(0, itemsShown).join(', ') || 'none';
-  if (databases.length <= itemsShown) return names;
-  return `${databases.length} (${names}, ...): see \`dqlited database list\``;
+  if (databaseCount <= itemsShown) return names;
+  return `${databaseCount} (${names}, ...): see \`dqlited database list\``;
 }
 
 /** Renders the first rows of a table after a blank line, or nothing if there are none. */

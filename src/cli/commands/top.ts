@@ -100,11 +100,11 @@ class Poller {
   /** Stays with a server while it leads, so that a hung follower does not delay every frame. */
   async #choose(): Promise<Reply<Status>> {
     const last = this.#hasChoice ? this.#before?.server : undefined;
-    const known = await last?.ask('status').catch(() => undefined);
+    const known = await last?.ask('status', { limit: 0 }).catch(() => undefined);
     if (last !== undefined && known?.state === 'leader') return { server: last, value: known };
     const servers = await this.#select();
     this.#hasChoice = servers.length > 1;
-    const { replies } = await allReplies(servers, (server) => server.ask('status'));
+    const { replies } = await allReplies(servers, (server) => server.ask('status', { limit: 0 }));
     return replies.find(({ value }) => value.state === 'leader') ?? replies[0];
   }
 }

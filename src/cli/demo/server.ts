@@ -96,7 +96,7 @@ export class DemoServer {
   /** Asks the server for its state. Returns undefined if it doesn't respond in time. */
   async #queryState(): Promise<string | undefined> {
     try {
-      return (await askControl(this.#directory(), 'status', statusTimeoutMs)).state;
+      return (await askControl(this.#directory(), 'status', statusTimeoutMs, { limit: 0 })).state;
     } catch (error) {
       if (error instanceof Failure) return undefined;
       throw error;

@@ -193,6 +193,7 @@ const needs: {
   cluster: 'entry',
   logs: 'entry',
   list: 'entry',
+  listPage: 'entry',
   usage: 'entry',
   describe: 'entry',
   describeMember: 'entry',

@@ -103,6 +103,7 @@ export const coreHandlers = {
   checkedDump: unlessWitness(checkedDump),
   load,
   list: unlessWitness(list),
+  listPage: unlessWitness(list),
   cluster,
   logs,
   transfer,

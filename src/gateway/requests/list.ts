@@ -1,4 +1,5 @@
 import { DqliteError } from '../../base/errors.ts';
+import { successorOf } from '../../base/sorted-names.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import { peekAt, usedBytesOf } from '../../replica/freed-pages.ts';
@@ -15,15 +16,19 @@ const formatWithUsedBytes = 4n;
 const timeSliceMs = 2;
 
 /** Lists the databases that have committed data. */
-export function* list(session: Session, { format }: RequestOf<'list'>): Steps {
+export function* list(session: Session, request: RequestOf<'list'> | RequestOf<'listPage'>): Steps {
+  const { format } = request;
+  const page = request.kind === 'listPage' ? request : undefined;
   const { clock, machine, schemaFingerprintOf } = session.shared;
   const { rights } = session.identity;
   const withUsedBytes = format === formatWithUsedBytes;
   const withSchemas = withUsedBytes || format === formatWithSchemas;
   const withTables = withSchemas || format === formatWithTables;
+  if (machine.restoring) throw DqliteError.of('busy');
   const databases = [];
   let sliceBeganAt = clock.now();
-  for (const listed of machine.visibleReplicas()) {
+  for (const listed of machine.visibleReplicas({ first: page && successorOf(page.after) })) {
+    if (databases.length === page?.limit) break;
     const { name } = listed.database;
     if (clock.now() - sliceBeganAt > timeSliceMs) {
       yield* session.task.pause((waiter) => waitForTurn(clock, waiter), undefined);

@@ -1,5 +1,6 @@
 import { DqliteError } from '../../base/errors.ts';
 import { sortInSteps } from '../../base/sort-in-steps.ts';
+import { successorOf } from '../../base/sorted-names.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import type { DatabaseUsage, UsagePage, UsageQuery } from '../../protocol/database-usage.ts';
 import { nameOfText, textOfName } from '../../protocol/kinds.ts';
@@ -35,27 +36,33 @@ interface Ranked {
 export function* usage(session: Session, request: RequestOf<'usage'>): Steps {
   if (request.format !== 0n) throw DqliteError.of('badFormatVersion');
   const query = parseQuery(request.query);
-  const { cursor, limit = defaultPageSize, prefix = '', sort = 'name' } = query;
+  const { cursor, limit = defaultPageSize, sort = 'name' } = query;
   const search = query.search?.toLowerCase() ?? '';
   yield* untilProvenLeader(session);
   const { identity, shared } = session;
   // In the order of names, a cursor is the last name, so that creating or dropping a database moves
   // no other between pages. Ranks change all the time anyway, so there it is a position.
   const isByName = sort === 'name';
-  const [after, start] = isByName ? [cursor ?? '', 0] : ['', Number(cursor ?? 0)];
+  const [after, start] = isByName ? [nameOfCursor(cursor ?? ''), 0] : ['', Number(cursor ?? 0)];
   const end = start + limit;
+  const stopsEarly = isByName && query.skipsTotal === true;
   let total = 0;
+  function* candidates(): Generator<Replica> {
+    for (const replica of candidatesFor(query, shared, stopsEarly ? successorOf(after) : '')) {
+      if (stopsEarly && total > end) return;
+      yield replica;
+    }
+  }
   const select = (replica: Replica): Ranked | undefined => {
     const name = textOfName(replica.database.name);
-    const matches =
-      name === (query.name ?? name) &&
-      name.startsWith(prefix) &&
-      (search === '' || name.toLowerCase().includes(search));
+    const matches = search === '' || name.toLowerCase().includes(search);
     if (!(matches && replica.replicated && sees(identity, name))) return undefined;
     total++;
-    return name > after ? { name, replica, rank: ranks[sort](replica, shared) } : undefined;
+    return replica.database.name > after
+      ? { name, replica, rank: ranks[sort](replica, shared) }
+      : undefined;
   };
-  const sorting = sortInSteps(candidatesFor(query, shared), select, byRank, end + 1);
+  const sorting = sortInSteps(candidates(), select, byRank, end + 1);
   let step = sorting.next();
   for (; step.done !== true; step = sorting.next()) yield* session.yieldToOthers('notLeader');
   const found = step.value;
@@ -68,21 +75,34 @@ export function* usage(session: Session, request: RequestOf<'usage'>): Steps {
     }
     if (replica.replicated) databases.push(usageOf(session, name, replica));
   }
-  const next = end >= found.length ? null : String(isByName ? found[end - 1]?.name : end);
+  const last = end < found.length ? found[end - 1] : undefined;
+  const next = last === undefined ? null : isByName ? cursorOf(last) : String(end);
   const page: UsagePage = { databases, total, next };
   session.reply({ kind: 'report', format: 0n, report: JSON.stringify(page) });
 }
 
 /** A query for one database does not go through all of them. */
-function candidatesFor({ name }: UsageQuery, { machine }: Shared): Replica[] {
-  if (name === undefined) return machine.visibleReplicas();
-  const exactName = nameOfText(name);
-  const replica = machine.replicas.get(exactName);
-  return replica === undefined || machine.settings.isReserved(exactName) ? [] : [replica];
+function candidatesFor(query: UsageQuery, { machine }: Shared, first: string): Iterable<Replica> {
+  const prefix = nameOfText(query.prefix ?? '');
+  if (query.name === undefined) return machine.visibleReplicas({ first, prefix });
+  const name = nameOfText(query.name);
+  const replica = name.startsWith(prefix) ? machine.replicas.get(name) : undefined;
+  return replica === undefined || machine.settings.isReserved(name) ? [] : [replica];
+}
+
+/** A name that is not valid UTF-8 has no exact text, so its bytes follow a NUL, which no name has. */
+function cursorOf({ name, replica: { database } }: Ranked): string {
+  return nameOfText(name) === database.name ? name : `\0${database.name}`;
+}
+
+function nameOfCursor(cursor: string): string {
+  return cursor.startsWith('\0') ? cursor.slice(1) : nameOfText(cursor);
 }
 
 function byRank(one: Ranked, other: Ranked): number {
-  return other.rank - one.rank || (one.name < other.name ? -1 : 1);
+  return (
+    other.rank - one.rank || (one.replica.database.name < other.replica.database.name ? -1 : 1)
+  );
 }
 
 function usageOf({ identity, shared }: Session, name: string, replica: Replica): DatabaseUsage {

@@ -1,7 +1,6 @@
 import { inTurns } from '../../base/next-turn.ts';
 import { sortInSteps } from '../../base/sort-in-steps.ts';
 import { nodeClock } from '../../runtime/process/node-clock.ts';
-import type { DatabaseStatus } from '../operations.ts';
 import type { Metric } from './metric.ts';
 
 /**
@@ -13,21 +12,23 @@ const maxNamed = 200;
 /**
  * Returns the databases that get their own labeled metrics, at most `maxNamed` of them. The busiest
  * take up to half of the places, and the largest take the rest.
+ * @param measure returns 0 for a database that must not be ranked by that figure
  */
-export async function namedAmong<Database extends Pick<DatabaseStatus, 'activity' | 'sizeBytes'>>(
-  databases: readonly Database[],
+export async function namedAmong<Database>(
+  databases: () => Iterable<Database>,
+  measure: (database: Database, figure: 'activity' | 'size') => number,
 ): Promise<Database[]> {
-  const highest = (figure: 'activity' | 'sizeBytes', count: number): Promise<Database[]> => {
-    const select = (one: Database): Database | undefined => (one[figure] > 0 ? one : undefined);
-    return inTurns(
-      sortInSteps(databases, select, (a, b) => b[figure] - a[figure], count),
-      nodeClock,
-    );
+  const highest = async (figure: 'activity' | 'size', count: number): Promise<Database[]> => {
+    const select = (database: Database): { database: Database; value: number } | undefined => {
+      const value = measure(database, figure);
+      return value > 0 ? { database, value } : undefined;
+    };
+    const sorting = sortInSteps(databases(), select, (a, b) => b.value - a.value, count);
+    return (await inTurns(sorting, nodeClock)).map(({ database }) => database);
   };
   const busiest = await highest('activity', maxNamed / 2);
-  const largest = await highest('sizeBytes', maxNamed);
-  const places = new Set([...new Set([...busiest, ...largest])].slice(0, maxNamed));
-  return databases.filter((database) => places.has(database));
+  const largest = await highest('size', maxNamed);
+  return [...new Set([...busiest, ...largest])].slice(0, maxNamed);
 }
 
 export const databaseMetrics: readonly Metric[] = [

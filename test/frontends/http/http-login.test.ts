@@ -129,6 +129,8 @@ t.test('users of HTTP log in, and have their rights on every server', async (t) 
   const seen = (login: string) => ask(leader.port, { login }, '/api/databases');
   t.match(await seen('boss:let me do'), /^200 .*"payroll"/);
   t.notMatch(await seen('grafana:let me see'), /payroll/);
+  const page = await ask(leader.port, { login: 'grafana:let me see' }, '/api/status?limit=1');
+  t.match(page, '"databases":["shop"],"databaseCount":1,');
   t.match(await seen('boss:let me do'), /"mayWrite":true/);
   t.match(await seen('grafana:let me see'), /^200 .*"mayWrite":false/);
   const download = (name: string) =>

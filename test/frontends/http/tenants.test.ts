@@ -3,6 +3,12 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { DatabaseConnection } from '../../../packages/client/src/internal.ts';
+import { listDatabases } from '../../../src/admin/database-list.ts';
+import { Databases } from '../../../src/admin/databases.ts';
+import { LeaderAccess } from '../../../src/admin/leader-access.ts';
+import { Connection } from '../../../src/wire/connection.ts';
+import { dialWithNode } from '../../../src/wire/socket.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
 import { execute, LibsqlStream, statement } from '../../support/libsql.ts';
@@ -134,6 +140,66 @@ t.test('an administrator creates, copies and drops databases', async (t) => {
   t.strictSame(errorLines(server), []);
 });
 
+t.test('every list comes in pages, in the order of the bytes of the names', async (t) => {
+  // UTF-16 has the third and fourth in the other order, and the last two are not valid UTF-8.
+  const valid = ['page-a', 'page-é', 'page-\uff21', 'page-\u{1f600}'];
+  const exact = [
+    ...valid.map((name) => Buffer.from(name).toString('latin1')),
+    'page-\xfe',
+    'page-\xff',
+  ];
+  const all = [...valid, 'page-\ufffd', 'page-\ufffd'];
+  for (const name of exact.toReversed()) {
+    const connection = await Connection.open(server.address, undefined, dialWithNode);
+    await connection.ask({ kind: 'open', filename: name, flags: 0n, vfs: '' }, 'database');
+    const database = await DatabaseConnection.open(connection, undefined);
+    await database.exec('CREATE TABLE t (x)', []);
+    connection.close();
+  }
+  const json = async (path: string) => JSON.parse((await ask(`${base}/${path}`)).body);
+
+  const pageAfter = (after: string) =>
+    listDatabases(server.address, undefined, dialWithNode, { after, limit: 3 });
+  const pages = [await pageAfter('page-'), await pageAfter(exact[2])];
+  t.strictSame(
+    pages.flat().map(({ exactName }) => exactName),
+    exact,
+  );
+
+  const listed: string[] = [];
+  for (let cursor = ''; cursor !== null && listed.length <= all.length; ) {
+    const page = await json(
+      `v1/namespaces?prefix=page-&limit=1&cursor=${encodeURIComponent(cursor)}`,
+    );
+    t.equal(page.total, all.length);
+    listed.push(page.databases[0].name);
+    cursor = page.next;
+  }
+  t.strictSame(listed, all);
+
+  const admin = new Databases(new LeaderAccess([server.address], dialWithNode, undefined));
+  const uncounted = (cursor?: string) =>
+    admin.usage({ prefix: 'page-', limit: 3, cursor, skipsTotal: true });
+  const first = await uncounted();
+  const second = await uncounted(first.next);
+  t.strictSame(
+    [...first.databases, ...second.databases].map(({ name }) => name),
+    all,
+  );
+  t.equal(second.next, null);
+  t.ok(first.total < all.length, 'the databases beyond the page are not visited');
+
+  const { databases, databaseCount } = await json('api/status');
+  t.equal(databaseCount, databases.length);
+  t.has(await json('api/status?limit=0'), { databaseCount });
+  t.strictSame((await json('api/status?after=page-a&limit=2')).databases, all.slice(1, 3));
+  t.strictSame(
+    (await json('api/databases?prefix=page-é')).map(({ name }) => name),
+    ['page-é'],
+  );
+  t.match(await ask(`${base}/api/status?limit=-1`), { status: 400, body: /whole number/ });
+});
+
 t.test('work on one database never lists all of them', nightlyOnly, async (t) => {
   const traced = await daemonFor(t, ['--trace', 'requests']);
   const url = `http://${traced.address}/v1/namespaces`;
@@ -148,7 +214,7 @@ t.test('work on one database never lists all of them', nightlyOnly, async (t) =>
     );
   await ask(`${url}/last/create`, { method: 'POST' });
   await untilLogged(/"database":"last"/);
-  t.notMatch(traced.log(), /\blist\b/i);
+  t.notMatch(traced.log(), /\blist(Page)?\b/i);
   await dqlited(['database', 'list', '-s', traced.address]);
-  await untilLogged(/\blist\b/i);
+  await untilLogged(/\blistPage\b/);
 });

@@ -257,7 +257,7 @@ t.test('PRAGMA optimize does not write while a page client holds the lock', asyn
 
 t.test('max-size and access bind a page client, also inside its transaction', async (t) => {
   const { a, harness } = await setUp();
-  const { name } = harness.machine.visibleReplicas()[0].database;
+  const { name } = [...harness.machine.visibleReplicas()][0].database;
   const set = async (setting, value: string) => {
     harness.machine.settings.set(name, setting, value);
     await harness.advance(10);

@@ -59,6 +59,7 @@ const requests: Partial<Record<Kind, Entry | string>> = {
   dump: { shows: 'row' },
   checkedDump: { shows: 'row' },
   list: withFields({ format: 3n }),
+  listPage: withFields({ format: 3n, limit: 1000, after: '' }),
   cluster: withFields({ format: 1n }),
   logs: withFields({ format: 1n }),
   usage: withFields({ query: '{}' }),
