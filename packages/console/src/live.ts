@@ -56,10 +56,13 @@ export function useLive(): Live | string | undefined {
   return live;
 }
 
+/** The number of databases that a menu offers. The list of databases leads to the others. */
+const namedDatabases = 1000;
+
 async function next(before: Live | undefined): Promise<Live | string> {
   try {
     const [view, load] = await Promise.all([
-      getJson<Status>('/api/status').then(clusterViewOf),
+      getJson<Status>(`/api/status?limit=${namedDatabases}`).then(clusterViewOf),
       getJson<Load>('/api/load'),
     ]);
     // Normally, each poll extends the load history that the console already has. Fetch the whole

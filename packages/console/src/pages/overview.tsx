@@ -87,7 +87,7 @@ export function Overview({ live }: PageProps) {
           <Figure name="Connections" value={number(status.connections)} />
           <Figure name="Main thread" value={`${Math.round((last?.busy ?? 0) * 100)} %`} />
           <Figure name="Memory" value={bytes(load.residentBytes)} />
-          <Figure name="Databases" value={number(status.databases.length)} />
+          <Figure name="Databases" value={number(status.databaseCount ?? 0)} />
           <Figure name="Uptime" value={time(status.uptimeMs)} />
         </dl>
       </section>

@@ -16,7 +16,7 @@ const everyMs = 5000;
 
 /** Shows the cluster's statement statistics. The server sorts them, since it sends only the top. */
 export function Statements({ bottlenecks, status }: Pick<Live, 'bottlenecks' | 'status'>) {
-  const { databases, isWitness } = status;
+  const { isWitness } = status;
   const [sort, setSort] = useState('total');
   const [database, setDatabase] = useState('');
   const [opened, setOpened] = useState<StatementRow>();
@@ -25,6 +25,9 @@ export function Statements({ bottlenecks, status }: Pick<Live, 'bottlenecks' | '
   const query = new URLSearchParams({ ...filter, sort, limit: String(maxShown) });
   const { again, problem, value } = usePolled<StatementReport>(`/api/statements?${query}`, everyMs);
   const { count = 0, statements = [], totalMs = 0, unanswered = [] } = value ?? {};
+  // The status names only the first databases, so the menu also offers those in the report.
+  const reported = statements.map((row) => row.database);
+  const databases = [...new Set([...status.databases, ...reported, database])].filter(Boolean);
   const statement: Column<StatementRow> = {
     title: 'Statement',
     cell: (row) => (
