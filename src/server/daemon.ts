@@ -389,6 +389,8 @@ export class Daemon {
       : [() => raft.keepCompiledCode(), loadHttp, keepCompiledCode];
     if (!config.witness && isEmbedded !== true)
       steps.push(() => setHeapOptions(memoryBudget(config)?.hasSmallHeaps));
+    // The log that was read at startup is garbage now, and nothing else would make V8 look at it.
+    steps.push(() => raft.reclaim().catch(() => {}));
     await afterStart(raftState, this.#stopping.signal, steps);
   }
 }
