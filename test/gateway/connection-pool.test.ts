@@ -256,6 +256,20 @@ t.test('a full pool closes the connection that was used least recently', async (
   t.not(await connectionOf('idle'), idle);
 });
 
+t.test('the pool outgrows its base only for databases that return', async (t) => {
+  const harness = new Harness({ limits: { baseConnectionCacheBytes: 512 * 1024 } });
+  const names = Array.from({ length: 40 }, (_, i) => `tenant-${i}`);
+  const { connectionPool } = harness.gateway.shared;
+  for (const name of names) await inSession(harness, name, tables.join(''));
+  for (const name of names) await inSession(harness, name, insert);
+  t.ok(connectionPool.size < names.length / 2, `one pass leaves ${connectionPool.size}`);
+  for (const name of names) await inSession(harness, name, insert);
+  t.equal(connectionPool.size, names.length, 'a second pass leaves all');
+  for (const sql of [tables.join(''), insert])
+    for (const name of names) await inSession(harness, `other-${name}`, sql);
+  t.ok(connectionPool.size <= names.length + 1, 'new databases displace old ones');
+});
+
 t.test("a parked session's connection is under the pool's bound and its rule", async (t) => {
   const harness = new Harness({ limits: { connectionCacheBytes: 1024 ** 2 } });
   const names = Array.from({ length: 40 }, (_, i) => `tenant-${i}`);

@@ -360,6 +360,18 @@ t.test('a probe whose entries were evicted is repeated without them', (t) => {
   t.end();
 });
 
+t.test('beyond its base, the log stays in memory only until the followers have it', (t) => {
+  const leader = leading({ baseLogMemoryBytes: 0 });
+  t.match(
+    leader.reject(4, 2).summary,
+    /^2 <- 2\/1 \[3/,
+    'a lagging follower is served from memory',
+  );
+  leader.accept(5);
+  t.ok(leader.raft.committed(5, 1000, 0).onDisk, 'and then the log is evicted');
+  t.end();
+});
+
 t.test('a failed read asks for a snapshot, and is retried after a heartbeat', (t) => {
   const leader = reading();
   t.equal(read(leader, 3, []), 'snapshot 5/3');

@@ -1,9 +1,11 @@
 // Plan: both-nodes
 
 import { execFileSync, spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { heapOptions } from '../../../src/runtime/process/memory-policy/heap-options.ts';
+import { youngGeneration } from '../../../src/runtime/process/memory-policy/sizes.ts';
 
 t.test('V8 still has the options for its heap', async (t) => {
   const options = execFileSync(process.execPath, ['--v8-options'], { encoding: 'utf8' });
@@ -74,4 +76,10 @@ t.test('the young generation stays small after a thread has started', async (t) 
   // Allow the young generation to double in size, because V8 may not have committed its second
   // semispace when the script measured the initial size.
   t.ok(growth <= 2, `it grew by a factor of ${growth}`);
+});
+
+t.test('bin/dqlited gives the main thread the young generation of the policy', async (t) => {
+  const launcher = readFileSync(join(import.meta.dirname, '../../../bin/dqlited'), 'utf8');
+  const size = String(youngGeneration('main').maxYoungGenerationSizeMb / 3);
+  t.strictSame(launcher.match(/(?<=--max-semi-space-size=)\d+/g), [size, size, '0']);
 });

@@ -84,3 +84,12 @@ t.test('but their garbage does not pile up', async (t) => {
 t.test('without CPU times, the event loop decides whether a thread is idle', async (t) => {
   t.strictSame(collectionsIn(t, [busy, preempted, idle], { knowsCpuTime: false }), [2]);
 });
+
+t.test(
+  'a trickle of requests does not keep a thread from collecting, but a load does',
+  async (t) => {
+    const minute = (busyMs) => Array(12).fill([busyMs, busyMs]);
+    t.strictSame(collectionsIn(t, [busy, busy, busy, ...minute(500)]), [3, 9]);
+    t.strictSame(collectionsIn(t, minute(2000)), []);
+  },
+);
