@@ -2,15 +2,16 @@
  * Measures what the number of tenants costs. bench/README.md explains the parts. The servers
  * run on the Node.js that runs this program.
  *
- *   node --import=tsx bench/many-tenants.ts [sign-up] [spread] [cluster] [one-server]
- *     [--before COMMIT] [--spread 150,2000] [--tenants 100000] [--few 1000] [--rounds 7]
- *     [--memory 256MiB] [--rest 120]
+ *   node --import=tsx bench/many-tenants.ts [sign-up] [spread] [full-load] [footprint] [cluster]
+ *     [one-server] [--before COMMIT] [--spread 150,2000] [--tenants 100000] [--few 1000]
+ *     [--rounds 7] [--memory 256MiB] [--rest 120]
  */
 import { delimiter, dirname } from 'node:path';
 import { parseArgs } from 'node:util';
 import { measureCluster, measureOneServer } from './lib/many-tenants/cluster.ts';
+import { measureFootprint } from './lib/many-tenants/footprint.ts';
 import { compareSignUps } from './lib/many-tenants/sign-up.ts';
-import { compareSpread } from './lib/many-tenants/spread.ts';
+import { compareFullLoad, compareSpread } from './lib/many-tenants/spread.ts';
 import { checkoutOf } from './lib/systems/kinds.ts';
 
 const { positionals, values } = parseArgs({
@@ -33,6 +34,9 @@ const sizes = { tenants: Number(values.tenants), memory, restMs: Number(values.r
 const parts: Readonly<Record<string, () => Promise<void>>> = {
   'sign-up': () => compareSignUps(checkoutOf(values.before), rounds),
   spread: () => compareSpread(values.spread.split(',').map(Number), rounds),
+  'full-load': () =>
+    compareFullLoad(checkoutOf(values.before), values.spread.split(',').map(Number), rounds),
+  footprint: measureFootprint,
   cluster: () => measureCluster(sizes, Number(values.few), rounds),
   'one-server': () => measureOneServer(sizes),
 };

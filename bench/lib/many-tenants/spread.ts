@@ -2,38 +2,38 @@
 import { compare, forEach, type Side, type Site, startSite } from './site.ts';
 
 const tables = 40;
-const callsAtOnce = 8;
-const requestsPerRound = 2000;
+const usualLoad = { callsAtOnce: 8, perRound: 2000, countsClient: true };
+const fullLoad = { callsAtOnce: 64, perRound: 10_000, countsClient: false };
 const statements = {
   read: 'SELECT * FROM t7 WHERE id = ?',
   write: 'UPDATE t7 SET count = count + 1 WHERE id = ?',
 } as const;
 
 /** Successive rounds continue the cycle, so each request goes to the least recently used tenant. */
-function requests({ client, meter }: Site, kind: keyof typeof statements, tenants: number): Side {
+function requests(
+  { client, meter }: Site,
+  kind: keyof typeof statements,
+  tenants: number,
+  load = usualLoad,
+): Side {
   let next = 0;
   return async () => {
     await meter().untilQuiet();
     const [servers, own] = [meter(), process.cpuUsage()];
-    await forEach(requestsPerRound, callsAtOnce, () => {
+    await forEach(load.perRound, load.callsAtOnce, () => {
       const database = client.database(`tenant-${next++ % tenants}`);
       return database[kind === 'read' ? 'query' : 'exec'](statements[kind], [1]);
     });
     const { system, user } = process.cpuUsage(own);
-    return (servers.usage().cpuMs + (system + user) / 1000) / requestsPerRound;
+    const clientMs = load.countsClient ? (system + user) / 1000 : 0;
+    return (servers.usage().cpuMs + clientMs) / load.perRound;
   };
 }
 
 export async function compareSpread(counts: readonly number[], rounds: number): Promise<void> {
   const site = await startSite(1);
   try {
-    const schema = Array.from(
-      { length: tables },
-      (_, i) => `CREATE TABLE t${i} (id INTEGER PRIMARY KEY, name TEXT NOT NULL, count INTEGER);
-        CREATE INDEX t${i}_by_name ON t${i} (name); INSERT INTO t${i} VALUES (1, 'first', 0);`,
-    );
-    await site.client.database('template').exec(`BEGIN; ${schema.join('')} COMMIT`);
-    await forEach(Math.max(...counts), 16, (i) => site.client.copy('template', `tenant-${i}`));
+    await addTenants(site, Math.max(...counts));
     for (const count of counts) {
       for (const kind of ['read', 'write'] as const) {
         const title = `a ${kind} spread over ${count} tenants, beside one tenant`;
@@ -43,4 +43,35 @@ export async function compareSpread(counts: readonly number[], rounds: number): 
   } finally {
     await site.stop();
   }
+}
+
+/** Compares a server under full load with one of another checkout. The client's time does not count. */
+export async function compareFullLoad(
+  checkout: string,
+  counts: readonly number[],
+  rounds: number,
+): Promise<void> {
+  const [now, before] = await Promise.all([startSite(1), startSite(1, { checkout })]);
+  try {
+    await Promise.all([now, before].map((site) => addTenants(site, Math.max(...counts))));
+    for (const count of [1, ...counts]) {
+      for (const kind of ['read', 'write'] as const) {
+        const title = `a ${kind} to one of ${count} tenants, beside the earlier build`;
+        const side = (site: Site): Side => requests(site, kind, count, fullLoad);
+        await compare(title, side(now), side(before), rounds);
+      }
+    }
+  } finally {
+    await Promise.all([now.stop(), before.stop()]);
+  }
+}
+
+async function addTenants({ client }: Site, count: number): Promise<void> {
+  const schema = Array.from(
+    { length: tables },
+    (_, i) => `CREATE TABLE t${i} (id INTEGER PRIMARY KEY, name TEXT NOT NULL, count INTEGER);
+      CREATE INDEX t${i}_by_name ON t${i} (name); INSERT INTO t${i} VALUES (1, 'first', 0);`,
+  );
+  await client.database('template').exec(`BEGIN; ${schema.join('')} COMMIT`);
+  await forEach(count, 16, (i) => client.copy('template', `tenant-${i}`));
 }
