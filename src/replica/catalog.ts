@@ -1,3 +1,4 @@
+import type { Clock } from '../base/clock.ts';
 import type { Index } from '../base/ids.ts';
 import { SortedNames } from '../base/sorted-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
@@ -9,6 +10,7 @@ import { Replica } from './replica.ts';
 import type { StateMachineLimits } from './state-machine-dependencies.ts';
 
 export interface CatalogDependencies {
+  readonly clock: Pick<Clock, 'nextTurn'>;
   readonly store: PageStore;
   readonly limits: StateMachineLimits;
 }
@@ -118,6 +120,10 @@ export class Catalog {
   disposeOf(replica: Replica): void {
     const { database } = replica;
     this.#releaseIfIdle(replica);
+    if (!replica.replicated && database.pinCount > 0) {
+      // No database may be closed in the middle of a batch of entries.
+      database.onUnpinned = () => this.#deps.clock.nextTurn(() => this.disposeOf(replica));
+    }
     if (!replica.disposable || this.#replicas.get(database.name) !== replica) return;
     this.#replicas.delete(database.name);
     this.#names.delete(database.name);

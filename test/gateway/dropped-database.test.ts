@@ -145,3 +145,16 @@ t.test('a drop closes the idle connections of its database, and no others', asyn
   t.equal(connectionPool.size, 1);
   t.ok(old.session.session.ended, 'a session that waits for its next client ends too');
 });
+
+t.test('a database that is dropped while a reader pins it leaves with that reader', async (t) => {
+  const { harness, old, other } = await start('none');
+  const name = other.session.session.open.name;
+  const image = harness.machine.replicas.get(name).database.pinCommitted();
+  await other.exec(drop);
+  for (const client of [old, other]) client.session.close();
+  await harness.settle();
+  t.ok(harness.machine.replicas.has(name));
+  image.release();
+  await harness.settle();
+  t.notOk(harness.machine.replicas.has(name));
+});

@@ -49,6 +49,8 @@ export class Database implements PagedDatabase {
   writer: OpenWrite | undefined;
   /** The `max-size` setting, in pages. A session sets it before each of its requests. */
   maxPages: number | undefined;
+  /** Called once, when no version is pinned any more. */
+  onUnpinned: (() => void) | undefined;
   /**
    * Tracks the pinned versions, and the pages and page map nodes that only they still need. Both
    * kinds of object share one number space: a page is stored as its slot number, and a node as its
@@ -217,7 +219,10 @@ export class Database implements PagedDatabase {
     // needs them. No newer version can need them, because each such page is held by the newest
     // pinned version that contains it.
     this.#retireAll(this.#pinned.unpin(version), version.number + 1);
-    if (this.#closed && this.pinCount === 0) this.#origin?.release();
+    if (this.pinCount > 0) return;
+    if (this.#closed) this.#origin?.release();
+    this.onUnpinned?.();
+    this.onUnpinned = undefined;
   }
 
   /** Returns the contents of a page in `version`, or undefined if it was never written. */
