@@ -265,7 +265,7 @@ export class Feeds implements CommitSubscriber {
       if (pause !== undefined) await pause;
     }
     // A feed that has begun to resume since its visit must not expire.
-    if (!this.#knowsFeeds || restores !== this.#restores) return;
+    if (!this.#knowsFeeds() || restores !== this.#restores) return;
     for (const { database } of this.#expiry.run(Date.now()))
       this.#visit(this.#feeds.get(database) as Feed);
     const recording = feeds.filter(({ log, state }) => state === 'on' && !log.isRemoved);
@@ -273,7 +273,7 @@ export class Feeds implements CommitSubscriber {
   }
 
   /** Until the databases have been restored, we cannot tell which feeds are enabled. */
-  get #knowsFeeds(): boolean {
+  #knowsFeeds(): boolean {
     const { follows, leadingTerm } = this.#deps.machine;
     return follows || leadingTerm !== undefined;
   }
@@ -284,7 +284,7 @@ export class Feeds implements CommitSubscriber {
     for (const segment of log.segments) segment.write();
     if (feed.state === 'resuming') this.#expiry.delete(log);
     else this.#expiry.update(log);
-    if (!this.#knowsFeeds) return;
+    if (!this.#knowsFeeds()) return;
     if (this.#isObsolete(feed)) this.#forget(feed);
     else if (feed.isSettled) {
       this.#unsettled.delete(feed);
