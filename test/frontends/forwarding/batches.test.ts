@@ -85,7 +85,7 @@ async function oneAtATime(place: string, steps: Json[]): Promise<Json[]> {
   const holds = ({ cond, step, type }: Json): boolean => {
     if (type === 'not') return !holds(cond);
     if (type === 'is_autocommit') return isAutocommit;
-    return type === 'ok' ? Array.isArray(outcomes[step]) : typeof outcomes[step] === 'string';
+    return Array.isArray(outcomes[step]) === (type === 'ok');
   };
   for (const { condition, stmt } of steps) {
     if (condition !== undefined && !holds(condition)) outcomes.push(null);
@@ -101,7 +101,7 @@ async function oneAtATime(place: string, steps: Json[]): Promise<Json[]> {
 
 function randomSteps(random: Random): Json[] {
   const steps = Array.from({ length: 50 }, (_, i) => {
-    const step = random.int(Math.max(0, i - 2), i + 1);
+    const step = random.int(Math.max(0, i - 2), i);
     const failed = { type: 'error', step };
     const conditions = [
       ok(step),

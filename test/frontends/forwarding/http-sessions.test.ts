@@ -176,9 +176,8 @@ t.test('a mistake in a condition stops a batch before its first step', async (t)
     { stmt: statement('INSERT INTO t VALUES (1)') },
     { stmt: statement('SELECT 1'), condition: { type: 'maybe' } },
   ];
-  t.match(await stream('wrong').send({ type: 'batch', batch: { steps } }, close), [
-    { code: 'MALFORMED' },
-  ]);
+  const sending = stream('wrong').send({ type: 'batch', batch: { steps } }, close);
+  await t.rejects(sending, /400 .*MALFORMED/);
   t.strictSame(await first('wrong', 'SELECT count(*) FROM t'), [0]);
 });
 

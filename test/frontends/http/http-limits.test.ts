@@ -93,7 +93,7 @@ t.test('beyond a limit a request is refused, and has no effect', async (t) => {
     [() => pipeline(`${'['.repeat(2000)}${']'.repeat(2000)}`), 400, /nested more than 1000/],
     [
       () => pipeline(batch([`{${insert}}`, `{${insert}, "condition": ${wide}}`])),
-      200,
+      400,
       /more than 10000 parts/,
     ],
     [() => pipeline(Array(3e6).fill('{}')), 413, /--max-client-memory/],

@@ -189,6 +189,41 @@ t.test('the steps of a batch run when their conditions hold', async (t) => {
   ]);
 });
 
+t.test('a skipped step counts as an error in a condition', async (t) => {
+  const stmt = statement('SELECT 1');
+  const steps = [0, 1].map((step) => ({ stmt, condition: { type: 'error', step } }));
+  const [{ result }] = await stream().send({
+    type: 'batch',
+    batch: { steps: [{ stmt }, ...steps] },
+  });
+  t.strictSame(result.step_results.map(Boolean), [true, false, true]);
+});
+
+t.test(
+  'an early close, or a condition on a later step, fails a pipeline before it runs',
+  async (t) => {
+    const app = stream('unrun');
+    const batchAfter = (step: number) => ({
+      type: 'batch',
+      batch: { steps: [{ stmt: statement('SELECT 1'), condition: { type: 'ok', step } }] },
+    });
+    for (const wrong of [{ type: 'close' }, batchAfter(0), batchAfter(1), batchAfter(-1)]) {
+      const requests = [execute('CREATE TABLE t (a)'), wrong, { type: 'close' }];
+      t.match(await post(`${app.url}/v3/pipeline`, { requests }), {
+        status: 400,
+        body: /MALFORMED/,
+      });
+    }
+    t.strictSame((await app.execute('SELECT * FROM sqlite_schema')).rows, []);
+  },
+);
+
+t.test('a statement takes positional or named arguments, but not both', async (t) => {
+  const named_args = [{ name: 'b', value: { type: 'null' } }];
+  const stmt = { ...statement('SELECT :a, :b', 1), named_args };
+  t.match(await stream().send({ type: 'execute', stmt }), [{ code: 'ARGS_INVALID' }]);
+});
+
 t.test('scripts, stored texts and descriptions', async (t) => {
   const app = stream('scripts');
   const sql = `CREATE TABLE t (a INT); -- a comment; with a semicolon
@@ -204,8 +239,7 @@ t.test('scripts, stored texts and descriptions', async (t) => {
     type: 'execute',
     stmt: {
       sql_id: 7,
-      args: [{ type: 'integer', value: '0' }],
-      named_args: [{ name: '$x', value: { type: 'null' } }],
+      args: [{ type: 'integer', value: '0' }, { type: 'null' }],
     },
   };
   t.match(

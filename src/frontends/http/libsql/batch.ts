@@ -49,7 +49,7 @@ export function* stepsFrom(input: unknown, stored: StoredTexts, memory: HeldMemo
   const steps: Step[] = [];
   for (const step of listOf(fieldsOf(input, 'a batch').steps, 'steps')) {
     const fields = fieldsOf(step, 'a step');
-    const { condition, terms } = conditionFrom(fields.condition);
+    const { condition, terms } = conditionFrom(fields.condition, steps.length);
     const statement = yield* statementFrom(fields.stmt, stored);
     memory.take(memoryOf(statement) + terms * termBytes);
     steps.push({ condition, statement });

@@ -23,23 +23,33 @@ const maxTerms = 10_000;
 
 /**
  * Parses a step's optional condition, and counts its terms.
+ * @param ownStep the index of the step, which may refer only to earlier ones
  * @throws HttpError
  */
-export function conditionFrom(input: unknown): { condition: Condition; terms: number } {
+export function conditionFrom(
+  input: unknown,
+  ownStep: number,
+): { condition: Condition; terms: number } {
   const counted = { condition: always, terms: 0 };
-  if (input !== undefined && input !== null) counted.condition = nestedFrom(input, counted);
+  if (input !== undefined && input !== null)
+    counted.condition = nestedFrom(input, ownStep, counted);
   return counted;
 }
 
-function nestedFrom(input: unknown, counted: { terms: number }): Condition {
+function nestedFrom(input: unknown, ownStep: number, counted: { terms: number }): Condition {
   if (++counted.terms > maxTerms) throw malformed(`a condition has more than ${maxTerms} parts`);
   const { cond, conds, step, type } = fieldsOf(input, 'a condition');
-  const inner = (one: unknown): Condition => nestedFrom(one, counted);
+  const inner = (one: unknown): Condition => nestedFrom(one, ownStep, counted);
   switch (type) {
     case 'ok':
     case 'error': {
       const index = typeof step === 'number' ? step : Number(shown(step));
-      return ({ outcomes }) => outcomes[index] === type;
+      if (!Number.isInteger(index) || index < 0 || index >= ownStep)
+        throw malformed(
+          `step ${ownStep} depends on step ${shown(step)}, which does not precede it`,
+        );
+      // A skipped step counts as `error`, as on libSQL's and Turso's servers.
+      return ({ outcomes }) => (outcomes[index] === 'ok') === (type === 'ok');
     }
     case 'not': {
       const holds = inner(cond);

@@ -1,7 +1,7 @@
 import { onlyReads } from '../../../base/sql-kinds.ts';
 import { enclosed, joined } from '../../../formats/long-text.ts';
 import type { Gateway } from '../../../gateway/gateway.ts';
-import { inSlices } from '../../../runtime/slices/time-slice.ts';
+import { inSlices, syncOrInSlices } from '../../../runtime/slices/time-slice.ts';
 import type { Dial } from '../../../wire/socket.ts';
 import type { SessionTarget } from '../../forwarding/idle-sessions.ts';
 import type { Sessions } from '../../forwarding/sessions.ts';
@@ -23,6 +23,7 @@ import { CursorLines } from './cursor.ts';
 import { type Fields, fieldsOf, listOf } from './input.ts';
 import {
   actionOf,
+  checkPipeline,
   closesAfterOne,
   driverHeader,
   hidesClose,
@@ -161,6 +162,8 @@ async function servePipeline(
   const body = await ownBody(exchange, opening, streams, deps);
   if (body === undefined) return;
   const requests = listOf(body.requests, 'requests');
+  const checking = syncOrInSlices(checkPipeline(requests));
+  if (checking !== undefined) await checking;
   const returned = streams.untilReturned(opening, body.baton);
   if (returned !== undefined) await returned;
   // Drivers close a stream in the background, while they already use the next one.

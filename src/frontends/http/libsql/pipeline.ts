@@ -3,7 +3,7 @@ import { isSingle } from '../../../base/sql-statements.ts';
 import { enclosed, joined, type Text } from '../../../formats/long-text.ts';
 import type { Place } from '../../../gateway/sessions/connection-limits.ts';
 import { noParameters } from '../../../protocol/parameters.ts';
-import { syncOrInSlices, type Work } from '../../../runtime/slices/time-slice.ts';
+import { stepWork, syncOrInSlices, type Work } from '../../../runtime/slices/time-slice.ts';
 import { memoryOf } from '../../forwarding/bound-statement.ts';
 import type { ClientSession } from '../../forwarding/client-session.ts';
 import { TransactionLost } from '../../forwarding/outcomes.ts';
@@ -17,6 +17,7 @@ import type { ResponseSize } from '../sql/response-size.ts';
 import { runScript } from '../sql/run-script.ts';
 import { runStatement } from './arguments.ts';
 import { runBatch, type StepRunner, stepsFrom } from './batch.ts';
+import { conditionFrom } from './condition.ts';
 import { EffectRecorder } from './effect-recorder.ts';
 import { type Fields, fieldsOf, textOf } from './input.ts';
 import { ResultText } from './result.ts';
@@ -86,6 +87,22 @@ export function closesAfterOne(requests: readonly unknown[]): boolean {
     (type) => type === 'execute' || type === 'batch' || type === 'sequence',
   );
   return running.length === 1 && types.includes('close');
+}
+
+/**
+ * Finds the mistakes that fail a whole pipeline rather than one request, before anything has run.
+ * @throws HttpError
+ */
+export function* checkPipeline(requests: readonly unknown[]): Work<void> {
+  for (const [i, request] of requests.entries()) {
+    const { batch, type } = (request ?? {}) as Fields;
+    if (type === 'close' && i < requests.length - 1)
+      throw malformed('close must be the last request of a pipeline');
+    const steps = (batch as Fields | undefined)?.steps;
+    if (type !== 'batch' || !Array.isArray(steps)) continue;
+    for (const [j, step] of steps.entries())
+      yield conditionFrom(step?.condition, j).terms * stepWork;
+  }
 }
 
 /**

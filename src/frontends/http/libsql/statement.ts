@@ -2,6 +2,7 @@ import type { Value } from '../../../protocol/values.ts';
 import { stepWork, type Work } from '../../../runtime/slices/time-slice.ts';
 import { type Bound, noNames } from '../../forwarding/bound-statement.ts';
 import { checkValueCount, sqlText } from '../body/values.ts';
+import { HttpError } from '../http-error.ts';
 import { fieldsOf, listOf, textOf } from './input.ts';
 import type { StoredTexts } from './stored-texts.ts';
 import { valueFrom } from './values.ts';
@@ -25,6 +26,8 @@ export function* statementFrom(input: unknown, stored: StoredTexts): Work<Statem
   const fields = fieldsOf(input, 'a statement');
   const args = listOf(fields.args ?? [], 'args');
   const namedArgs = listOf(fields.named_args ?? [], 'named_args');
+  if (args.length > 0 && namedArgs.length > 0)
+    throw new HttpError(400, 'ARGS_INVALID', 'a statement cannot have both args and named_args');
   checkValueCount(Math.max(args.length, namedArgs.length));
   const sql = sqlFrom(input, stored);
   const values: Value[] = [];
