@@ -39,6 +39,10 @@ export class RestQueue {
     this.#clock = clock;
   }
 
+  get awake(): Iterable<Restable> {
+    return this.#awake.keys();
+  }
+
   use(object: Restable): void {
     this.#awake.set(object, this.#sweeps);
     this.#uses++;

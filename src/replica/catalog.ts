@@ -145,23 +145,29 @@ export class Catalog {
     for (const replica of this.#busy) if (replica.dropParts()) this.disposeOf(replica);
   }
 
-  /** Removes the databases that are not in the snapshot that was just restored. */
-  replaceBy(restored: ReadonlySet<Database>, index: Index): void {
+  /** Like `obtain`, for a database in the snapshot that ends at `index`. */
+  obtainForSnapshot(name: string, index: Index): Replica {
+    return this.#replicas.get(name) ?? beginAt(this.obtain(name, true), index);
+  }
+
+  /**
+   * Ends the lifetimes that a snapshot has replaced, and removes the databases that it lacks. Those
+   * that the restore itself has created have no past to end, and are not visited.
+   * @param former the replicas that existed when the restore began
+   */
+  replaceBy(restored: ReadonlySet<Database>, index: Index, former: Iterable<Replica>): void {
+    const outdated = new Set([...former, ...this.#busy, ...this.#unreplicated]);
     this.#busy.clear();
-    for (const [name, old] of this.#replicas) {
+    this.#unreplicated.clear();
+    for (const old of outdated) {
       const { database } = old;
+      const { name } = database;
+      if (this.#replicas.get(name) !== old) continue;
       const isRestored = restored.has(database);
-      // A replica that the restore itself has created has no past to end.
-      const isFresh = isRestored && old.replicated && old.changedIndex === 0 && old.users === 0;
-      this.#unreplicated.delete(old);
-      if (!isFresh) old.endLifetime(isRestored ? 'snapshot' : 'drop');
+      old.endLifetime(isRestored ? 'snapshot' : 'drop');
       if (isRestored) {
-        const replica = isFresh
-          ? old
-          : new Replica(database, this.#deps.limits, true, this.#unreplicated);
-        replica.changedIndex = index;
-        replica.sinceIndex = index;
-        if (!isFresh) this.#replicas.set(name, replica);
+        const replica = new Replica(database, this.#deps.limits, true, this.#unreplicated);
+        this.#replicas.set(name, beginAt(replica, index));
         continue;
       }
       this.#replicas.delete(name);
@@ -177,4 +183,10 @@ export class Catalog {
       }
     }
   }
+}
+
+function beginAt(replica: Replica, index: Index): Replica {
+  replica.changedIndex = index;
+  replica.sinceIndex = index;
+  return replica;
 }

@@ -64,7 +64,7 @@ const backoff = { firstMs: 500, maxMs: 8000 };
  */
 export const pagesPerTurn = 2048;
 /** The same for work that only glances at each database. */
-const databasesPerTurn = 2048;
+export const databasesPerTurn = 2048;
 /** The number of small databases restored from a checkpoint per turn. */
 const smallRestoresPerTurn = 64;
 
@@ -250,13 +250,14 @@ export class Checkpointing {
   ): Promise<Set<Database>> {
     const databases = new Set<Database>();
     const quota = new TurnQuota(this.#deps.clock, smallRestoresPerTurn);
+    const deletedPage = deletedDatabasePage();
     for (const content of held.databases) {
       const database = open(content.name);
       databases.add(database);
       // Delete the database's current contents first, by overwriting page 1 with the deletion
       // marker. The checkpoint omits pages that SQLite never wrote, so any old contents of those
       // pages would otherwise survive the restore.
-      database.applyRemote([{ number: 1, content: deletedDatabasePage() }]);
+      database.applyRemote([{ number: 1, content: deletedPage }]);
       const steps = publishCheckpointed(database, content, checkpoint);
       const work = content.pageCount < slotsPerGroup ? 1 : smallRestoresPerTurn;
       while (steps.next().done !== true) await quota.spend(work);

@@ -2,6 +2,7 @@ import type { Index } from '../base/ids.ts';
 import type { EntryName } from '../protocol/log.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { Version } from '../vfs/versions/version.ts';
+import type { Versions } from './snapshot-marks.ts';
 
 /** A new committed version of a database. */
 export interface Commit {
@@ -30,7 +31,7 @@ export interface CommitSubscriber {
    * Called when a snapshot ending at `entry` has replaced all databases. The commits that it covers
    * are not reported.
    */
-  replaced?(entry: EntryName): void;
+  replaced?(entry: EntryName, versions: Versions): void;
   /** Called with the last entry of a term, before the first entry of the next one is applied. */
   termEnded?(last: EntryName): void;
   /**
@@ -78,8 +79,8 @@ export class CommitStream {
     for (const subscriber of this.#subscribers) subscriber.applied?.();
   }
 
-  replaced(entry: EntryName): void {
-    for (const subscriber of this.#subscribers) subscriber.replaced?.(entry);
+  replaced(entry: EntryName, versions: Versions): void {
+    for (const subscriber of this.#subscribers) subscriber.replaced?.(entry, versions);
   }
 
   termEnded(last: EntryName): void {

@@ -1,3 +1,5 @@
+import type { Clock } from '../base/clock.ts';
+import { TurnQuota } from '../base/next-turn.ts';
 import { SerialQueue } from '../base/serial-queue.ts';
 import type { EntryName } from '../protocol/log.ts';
 import type { Applied } from '../raft/events.ts';
@@ -5,17 +7,18 @@ import type { Snapshot } from '../raft/types.ts';
 import type { HeldCheckpoint } from '../vfs/checkpoint/checkpoint-port.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { Catalog } from './catalog.ts';
-import type { Checkpointing } from './checkpointing.ts';
+import { type Checkpointing, databasesPerTurn } from './checkpointing.ts';
 import type { Leadership } from './leadership.ts';
 
 export interface RestorerDependencies {
+  readonly clock: Clock;
   readonly catalog: Catalog;
   readonly checkpointing: Pick<Checkpointing, 'restore'>;
   readonly leadership: Pick<Leadership, 'latest' | 'restoreBegins' | 'restoreEnds'>;
   /** Applies the log entries that were buffered while a snapshot was being restored. */
   readonly apply: (entries: readonly Applied[]) => void;
   /** Called once the databases match the snapshot that ends at `entry`. */
-  readonly onRestored: (entry: EntryName, databases: ReadonlySet<Database>) => void;
+  readonly onRestored: (entry: EntryName, versions: Map<Database, number>) => void;
   /** Called when a snapshot that the log depends on cannot be read. */
   readonly onBadSnapshot: (reason: string) => void;
 }
@@ -73,13 +76,22 @@ export class Restorer {
     held: readonly unknown[],
   ): Promise<void> {
     if (this.#held !== held) return checkpoint?.release();
-    const { catalog, checkpointing, leadership, onBadSnapshot, onRestored } = this.#deps;
+    const { catalog, checkpointing, clock, leadership, onBadSnapshot, onRestored } = this.#deps;
     catalog.dropParts();
     try {
-      const open = (name: string): Database => catalog.obtain(name, true).database;
+      const former = [...catalog.replicas.values()];
+      const open = (name: string): Database => catalog.obtainForSnapshot(name, meta.index).database;
       const restored = await checkpointing.restore(data, checkpoint, open);
-      catalog.replaceBy(restored, meta.index);
-      onRestored(meta, restored);
+      const [versions, quota] = [
+        new Map<Database, number>(),
+        new TurnQuota(clock, databasesPerTurn),
+      ];
+      for (const database of restored) {
+        versions.set(database, database.committedVersion);
+        await quota.spend(1);
+      }
+      catalog.replaceBy(restored, meta.index, former);
+      onRestored(meta, versions);
     } catch (error) {
       // A newer snapshot has arrived and may have replaced this one's file, so the error does not
       // matter.

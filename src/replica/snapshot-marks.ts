@@ -23,18 +23,15 @@ export const maxMarks = 4;
 export class SnapshotMarks {
   #marks: Mark[] = [];
 
-  /**
-   * Records the committed versions of `databases` as those of the snapshot that ends at `entry`.
-   */
-  set(entry: EntryName, databases: Iterable<Database>): void {
-    const versions = this.add(entry);
-    for (const database of databases) versions.set(database, database.committedVersion);
+  /** Records the versions in the snapshot that ends at `entry`. */
+  set(entry: EntryName, versions: Map<Database, number>): void {
+    this.#marks = [...this.#marks.slice(1 - maxMarks), { entry, versions }];
   }
 
   /** Like `set`, but returns a map for the caller to fill. A database that it lacks counts as new. */
   add(entry: EntryName): Map<Database, number> {
     const versions = this.#markAt(entry)?.versions ?? new Map<Database, number>();
-    this.#marks = [...this.#marks.slice(1 - maxMarks), { entry, versions }];
+    this.set(entry, versions);
     return versions;
   }
 

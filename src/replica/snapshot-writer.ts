@@ -2,7 +2,7 @@ import { assert } from '../base/assert.ts';
 import type { Clock } from '../base/clock.ts';
 import { TurnQuota } from '../base/next-turn.ts';
 import { pageBytes } from '../protocol/commands.ts';
-import { snapshotBytes } from '../protocol/snapshot-content.ts';
+import { type SnapshotDatabase, snapshotBytes } from '../protocol/snapshot-content.ts';
 import type { SnapshotData } from '../raft/types.ts';
 import { StateSnapshot } from '../vfs/checkpoint/checkpoint-port.ts';
 import type { PageSlice } from '../vfs/checkpoint/page-slice.ts';
@@ -57,9 +57,7 @@ export function snapshotOf(
   let released = false;
   const check = (): void => assert(!released, 'a snapshot is read before it is released');
   return new StateSnapshot({
-    sizeBytes: snapshotBytes(
-      databases.map(({ committedPageCount, name }) => ({ name, pageCount: committedPageCount })),
-    ),
+    sizeBytes: snapshotBytes(headsOf(databases)),
     databaseCount: databases.length,
     async *changesSince(earlier) {
       await ready;
@@ -124,6 +122,11 @@ export function sliceOf(
   const slice = used?.length === count * pageBytes ? used : Buffer.allocUnsafe(count * pageBytes);
   for (let i = 0; i < count; i++) image.copyPage(first + i, slice, i * pageBytes);
   return slice;
+}
+
+function* headsOf(databases: readonly Database[]): Generator<SnapshotDatabase> {
+  for (const { committedPageCount, name } of databases)
+    yield { name, pageCount: committedPageCount };
 }
 
 /** Yields the pages that changed after version `since`, or all pages if it is undefined. */

@@ -62,16 +62,17 @@ export class SqlStateMachine implements CheckpointedMachine {
       for (const replica of catalog.active()) replica.wakeCommitted();
     });
     this.#restorer = new Restorer({
+      clock: deps.clock,
       catalog,
       checkpointing: this.#checkpointing,
       leadership,
       apply: (entries) => this.apply(entries),
-      onRestored: (entry, databases) => {
+      onRestored: (entry, versions) => {
         this.#applier.skipTo(entry);
-        this.#marks.set(entry, databases);
+        this.#marks.set(entry, versions);
         this.settings.restored();
         this.usage.restored();
-        commits.replaced(entry);
+        commits.replaced(entry, versions);
       },
       onBadSnapshot: stop,
     });
@@ -193,6 +194,11 @@ export class SqlStateMachine implements CheckpointedMachine {
   /** See `Catalog.visible`. */
   visibleReplicas(range?: NameRange): Generator<Replica, void> {
     return this.#catalog.visible(range);
+  }
+
+  /** See `Replica.isActive`. */
+  activeReplicas(): Replica[] {
+    return this.#catalog.active();
   }
 
   get visibleCount(): number {

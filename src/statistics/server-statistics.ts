@@ -28,10 +28,14 @@ export class ServerStatistics {
   }
 
   /** Returns the meter for a new session. */
-  readonly observe = (lifetime: () => Lifetime, connection: Connection): StatementMeter => {
+  readonly observe = (
+    name: string,
+    lifetime: () => Lifetime,
+    connection: Connection,
+  ): StatementMeter => {
     const { clock, maxBytes } = this.#deps;
     const statistics = maxBytes === 0 ? undefined : this.#statistics;
-    const table = (): StatementTable => this.#tableOf(lifetime());
+    const table = (): StatementTable => this.#tableOf(name, lifetime());
     return new StatementMeter({ clock, connection, statistics, table });
   };
 
@@ -52,10 +56,10 @@ export class ServerStatistics {
     for (const [, table] of this.#select(name)) table.clear();
   }
 
-  #tableOf(lifetime: Lifetime): StatementTable {
+  #tableOf(database: string, lifetime: Lifetime): StatementTable {
     let table = this.#tables.get(lifetime);
     if (table === undefined) {
-      table = new Map();
+      table = Object.assign(new Map(), { database });
       this.#tables.set(lifetime, table);
     }
     return table;
@@ -64,11 +68,12 @@ export class ServerStatistics {
   #select(only?: string): [name: string, table: StatementTable][] {
     const tables: [string, StatementTable][] = [];
     const { replicas } = this.#deps.machine;
-    for (const [name, replica] of only === undefined
-      ? replicas
-      : [[only, replicas.get(only)] as const]) {
+    const { databases } = this.#statistics;
+    for (const name of only === undefined ? databases : [only]) {
+      const replica = replicas.get(name);
       const table = replica && this.#tables.get(replica.lifetime);
-      if (table !== undefined) tables.push([name, table]);
+      if (table !== undefined && table.size > 0) tables.push([name, table]);
+      else databases.delete(name);
     }
     return tables;
   }

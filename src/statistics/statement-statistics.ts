@@ -64,7 +64,7 @@ class Entry {
 }
 
 /** The statements of one database, by `StatementFingerprint.id`. */
-export type StatementTable = Map<number, Entry>;
+export type StatementTable = Map<number, Entry> & { readonly database: string };
 
 /**
  * Keeps the statistics of all databases within one memory limit. The statements with the highest
@@ -72,6 +72,8 @@ export type StatementTable = Map<number, Entry>;
  * evicted in LRU order, so a new statement that keeps running can work its way up.
  */
 export class StatementStatistics {
+  /** Includes the name of each table that has an entry. The owner of the tables removes the others. */
+  readonly databases = new Set<string>();
   readonly #maxBytes: number;
   readonly #tables: () => Iterable<StatementTable>;
   /** Includes entries that have been reset or deleted since the last eviction. */
@@ -93,6 +95,7 @@ export class StatementStatistics {
     if (this.#bytes + bytes > this.#maxBytes) this.#evict();
     const entry = new Entry(fingerprint, table);
     table.set(fingerprint.id, entry);
+    this.databases.add(table.database);
     this.#bytes += bytes;
     return entry;
   }

@@ -65,7 +65,7 @@ t.test('a database that a snapshot lacks is freed, after its last reader', (t) =
   );
   read.applyRemote([headerPage(2), { number: 2, content: Buffer.alloc(4096, 7) }]);
   const image = read.pinCommitted();
-  catalog.replaceBy(new Set([kept]), 9);
+  catalog.replaceBy(new Set([kept]), 9, []);
   t.strictSame([...catalog.replicas.keys()], ['kept']);
   t.match(catalog.replicas.get('kept'), { replicated: true, changedIndex: 9 });
   t.strictSame([kept.closed, gone.closed], [false, true]);
@@ -74,5 +74,21 @@ t.test('a database that a snapshot lacks is freed, after its last reader', (t) =
   t.equal(page[0], 7);
   image.release();
   t.equal(read.countPages(), 1);
+  t.end();
+});
+
+t.test('a snapshot ends the lifetimes of former and opened databases, but not of its own', (t) => {
+  const catalog = newCatalog();
+  const former = catalog.obtain('former', true);
+  const all = ['former', 'fresh', 'opened'].map((name) => catalog.obtainForSnapshot(name, 9));
+  catalog.use('opened').users++;
+  const lifetimes = all.map(({ lifetime }) => lifetime);
+  catalog.replaceBy(new Set(all.map(({ database }) => database)), 9, [former]);
+  t.strictSame(
+    lifetimes.map(({ endedBy }) => endedBy),
+    ['snapshot', undefined, 'snapshot'],
+  );
+  for (const replica of catalog.visible()) t.has(replica, { changedIndex: 9, sinceIndex: 9 });
+  t.strictSame(catalog.active(), []);
   t.end();
 });

@@ -44,7 +44,7 @@ t.test('the versions of the latest snapshots are known by their index and term',
   const marks = new SnapshotMarks();
   t.equal(marks.versionsAt({ index: 1, term: 1 }), undefined);
   for (const index of [...upTo(maxMarks), maxMarks]) {
-    marks.set({ index, term: 1 }, [database]);
+    marks.set({ index, term: 1 }, new Map([[database, database.committedVersion]]));
     database.applyRemote(pagesOf([2]));
   }
   const versionAt = (index: number) => marks.versionsAt({ index, term: 1 })?.get(database);
@@ -62,9 +62,9 @@ t.test('the versions of the latest snapshots are known by their index and term',
 t.test('a snapshot yields the pages changed since a known one, or else all pages', async (t) => {
   const { clock, database, read } = setUp(3);
   const marks = new SnapshotMarks();
-  marks.set({ index: 1, term: 1 }, [database]);
+  marks.set({ index: 1, term: 1 }, new Map([[database, database.committedVersion]]));
   database.applyRemote(pagesOf([3]));
-  marks.set({ index: 2, term: 1 }, [database]);
+  marks.set({ index: 2, term: 1 }, new Map([[database, database.committedVersion]]));
   allowEviction(database);
   const snapshot = snapshotOf([database], clock, { marks });
   for (const [index, numbers, isNew] of [

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import type { EntryName } from '../../protocol/log.ts';
 import type { Commit, CommitSubscriber } from '../../replica/commit-stream.ts';
+import type { Versions } from '../../replica/snapshot-marks.ts';
 import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import type { Database } from '../../vfs/versions/database.ts';
 
@@ -38,19 +39,16 @@ export function parseRevision(text: string): Revision | undefined {
  * more pages, and an unknown revision all of them.
  */
 export class Revisions implements CommitSubscriber {
-  readonly #machine: Pick<SqlStateMachine, 'newestEntry' | 'replicas'>;
+  readonly #machine: Pick<SqlStateMachine, 'newestEntry'>;
   readonly #countVoters: () => number;
   readonly #processId = randomUUID();
   #marks = new WeakMap<Database, Mark[]>();
   /** The versions in the last snapshot that was restored, which are older than all marks. */
-  #restored = { index: 0, versions: new Map<Database, number>() };
+  #restored = { index: 0, versions: new Map() as Versions };
   /** The last entry of each term that has ended. */
   #termEnds: EntryName[] = [];
 
-  constructor(
-    machine: Pick<SqlStateMachine, 'newestEntry' | 'replicas'>,
-    countVoters: () => number,
-  ) {
+  constructor(machine: Pick<SqlStateMachine, 'newestEntry'>, countVoters: () => number) {
     this.#machine = machine;
     this.#countVoters = countVoters;
   }
@@ -83,12 +81,9 @@ export class Revisions implements CommitSubscriber {
     this.#termEnds = [...this.#termEnds.slice(1 - maxTerms), last];
   }
 
-  replaced({ index }: EntryName): void {
+  replaced({ index }: EntryName, versions: Versions): void {
     this.#marks = new WeakMap();
-    this.#restored = { index, versions: new Map() };
-    for (const { database } of this.#machine.replicas.values()) {
-      this.#restored.versions.set(database, database.committedVersion);
-    }
+    this.#restored = { index, versions };
   }
 
   /**

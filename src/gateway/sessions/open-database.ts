@@ -124,7 +124,9 @@ export class OpenDatabase {
     connection.onProgress((beforeLongStep) => running.mustStop(beforeLongStep));
     const proof = shared.proofFor(replica, options);
     const conditions = new ResponseConditions({ connection, replica, proof, task });
-    const observer = fork ? undefined : shared.observe?.(() => this.#lifetime, connection);
+    const observer = fork
+      ? undefined
+      : shared.observe?.(database.name, () => this.#lifetime, connection);
     const createWriteAccess = (onWaited?: (waitedMs: number) => void): WriteAccess =>
       new WriteAccess({
         clock,

@@ -25,13 +25,13 @@ export class SharedDatabase implements Restable {
   /** The read connections go back to the server's pool when the last session leaves. */
   readonly readers: ReadConnections;
   readonly reservations: IdReservations;
-  readonly #replica: Replica;
+  readonly replica: Replica;
   readonly #deps: SharedDatabaseDependencies;
   #sessions = 0;
 
   constructor(replica: Replica, deps: SharedDatabaseDependencies) {
     const { budget, clock } = deps;
-    this.#replica = replica;
+    this.replica = replica;
     this.#deps = deps;
     const lock = new WriteLock(replica, clock);
     const longWrites = new WriteLock({ hasCapacity: true, onCapacity: undefined }, clock);
@@ -57,7 +57,7 @@ export class SharedDatabase implements Restable {
   rest(): boolean {
     // Only sessions hold locks and reservations, and the last one to leave notes a use.
     if (this.#sessions > 0) return true;
-    const replica = this.#replica;
+    const replica = this.replica;
     if (replica.isActive || this.locks.lock.waits.hasBlockedLately()) return false;
     this.#deps.forget(replica);
     replica.onCapacity = undefined;
@@ -67,6 +67,6 @@ export class SharedDatabase implements Restable {
 
   /** A fork, or a name that was merely opened, ends with its last session. */
   #noteUse(): void {
-    if (this.#replica.written && !(this.#replica instanceof Fork)) this.#deps.restQueue.use(this);
+    if (this.replica.written && !(this.replica instanceof Fork)) this.#deps.restQueue.use(this);
   }
 }

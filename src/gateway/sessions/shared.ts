@@ -56,6 +56,7 @@ export interface SharedDependencies {
   readonly schemaFingerprintOf?: (database: Replica['database']) => string;
   /** Called when a session opens a database. */
   readonly observe?: (
+    database: string,
     lifetime: () => Lifetime,
     connection: Connection,
   ) => StatementObserver | undefined;
@@ -262,7 +263,12 @@ export class Shared {
   /** Lists the databases that have had writers on this server lately, and how those spent their time. */
   *writerTimes(): Generator<[name: string, times: WriterTimes]> {
     const now = this.clock.now();
-    for (const [name, replica] of this.machine.replicas) {
+    const recent = new Set(this.machine.activeReplicas());
+    for (const awake of this.#databaseDeps.restQueue.awake)
+      if (awake instanceof SharedDatabase) recent.add(awake.replica);
+    for (const replica of recent) {
+      const { name } = replica.database;
+      if (this.machine.replicas.get(name) !== replica) continue;
       const waits = this.#databases.get(replica)?.locks.lock.waits;
       const times = waits?.isIdleAt(now) === false ? waits.recent() : undefined;
       if (times !== undefined) yield [name, times];

@@ -27,6 +27,8 @@ import { readablePageOne } from './readable-page-one.ts';
 import { PinnedVersions, Version } from './version.ts';
 import { VersionDraft } from './version-draft.ts';
 
+const emptyPage = emptyDatabasePage();
+
 /** The pinned version of another database from which a fork starts. */
 export interface Origin {
   readonly version: Version;
@@ -97,7 +99,7 @@ export class Database implements PagedDatabase {
     }
     const { memory, nodes } = store;
     const tree = new TreeChange(nodes, { root: nodes.take(0), levels: 1 }, 0);
-    const slot = this.#copied(emptyDatabasePage());
+    const slot = this.#copied(emptyPage);
     memory.slots.setBirth(slot, 0);
     tree.put(1, slot);
     this.#pages = 1;
