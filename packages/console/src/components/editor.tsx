@@ -5,15 +5,14 @@ import {
   selectedCompletionIndex,
   setSelectedCompletion,
 } from '@codemirror/autocomplete';
-import { defaultKeymap, history, historyKeymap } from '@codemirror/commands';
-import type { SQLNamespace } from '@codemirror/lang-sql';
+import { defaultKeymap, history, historyKeymap, insertNewline } from '@codemirror/commands';
 import { bracketMatching, HighlightStyle, syntaxHighlighting } from '@codemirror/language';
 import { Compartment, EditorState } from '@codemirror/state';
 import { drawSelection, EditorView, keymap, lineNumbers, placeholder } from '@codemirror/view';
 import { tags } from '@lezer/highlight';
 import type { RefObject } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
-import { sqliteLanguage } from '../script/sqlite-language.ts';
+import { type Schema, sqliteLanguage } from '../script/sqlite-language.ts';
 
 export interface EditorHandle {
   /** Returns the selection, or the whole text if nothing is selected. */
@@ -25,8 +24,8 @@ interface EditorProps {
   readonly handle: RefObject<EditorHandle | null>;
   /** The initial text. After that, the editor manages its own state. */
   readonly text: string;
-  /** The tables and their columns, for autocompletion. */
-  readonly schema: SQLNamespace;
+  /** The names for autocompletion. */
+  readonly schema: Schema;
   readonly changed: (text: string) => void;
   /** Called whenever the selection may have changed. */
   readonly selected: (hasSelection: boolean) => void;
@@ -98,6 +97,8 @@ export function Editor({ changed, handle, run, schema, selected, text }: EditorP
         keymap.of([
           { key: 'Mod-Enter', run: runNow },
           { key: 'Tab', run: complete },
+          // The default adds indentation and removes spaces, even inside a string.
+          { key: 'Enter', run: insertNewline, shift: insertNewline },
           ...defaultKeymap,
           ...historyKeymap,
         ]),
@@ -107,7 +108,12 @@ export function Editor({ changed, handle, run, schema, selected, text }: EditorP
         lineNumbers(),
         bracketMatching(),
         // Enter accepts the selected completion, so none is selected until the user picks one.
-        autocompletion({ icons: false, selectOnOpen: false, interactionDelay: 0 }),
+        autocompletion({
+          icons: false,
+          selectOnOpen: false,
+          interactionDelay: 0,
+          filterStrict: true,
+        }),
         EditorView.lineWrapping,
         syntaxHighlighting(colours),
         theme,

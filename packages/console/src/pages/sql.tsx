@@ -1,4 +1,3 @@
-import type { SQLNamespace } from '@codemirror/lang-sql';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import { quotedName } from '../../../../src/base/sql-names.ts';
 import { addressOf } from '../address.ts';
@@ -10,6 +9,7 @@ import { Notice } from '../components/notice.tsx';
 import { draftOf, saveDraft } from '../script/drafts.ts';
 import { Results } from '../script/results.tsx';
 import { type Script, ScriptRun } from '../script/script-run.ts';
+import type { Schema } from '../script/sqlite-language.ts';
 import { runInternalSql, textOf } from '../sql.ts';
 import type { PageProps } from './page-props.ts';
 
@@ -167,8 +167,8 @@ function Workbench({ database, draft, status, table }: WorkbenchProps) {
 }
 
 /** Returns a database's tables with their columns, or none while they cannot be read. */
-function useSchema(database: string, status: Status): SQLNamespace {
-  const [schema, setSchema] = useState<SQLNamespace>({});
+function useSchema(database: string, status: Status): Schema {
+  const [schema, setSchema] = useState<Schema>({});
   useAfterWrites(database, status, async (signal) => {
     const columns =
       "SELECT s.name, c.name FROM sqlite_schema s JOIN pragma_table_info(s.name) c WHERE s.type IN ('table', 'view')";

@@ -1,11 +1,14 @@
-import { completeFromList, ifNotIn } from '@codemirror/autocomplete';
 import {
-  SQLDialect,
-  SQLite,
-  type SQLNamespace,
-  schemaCompletionSource,
-} from '@codemirror/lang-sql';
-import type { Extension } from '@codemirror/state';
+  type CompletionContext,
+  type CompletionResult,
+  type CompletionSource,
+  ifNotIn,
+} from '@codemirror/autocomplete';
+import { SQLDialect, SQLite, schemaCompletionSource } from '@codemirror/lang-sql';
+import type { EditorState, Extension } from '@codemirror/state';
+
+/** The columns of each table. */
+export type Schema = Readonly<Record<string, readonly string[]>>;
 
 /** The words that `sqlite3_keyword_name` lists. */
 const keywords = `ABORT ACTION ADD AFTER ALL ALTER ALWAYS ANALYZE AND AS ASC ATTACH
@@ -36,14 +39,43 @@ const dialect = SQLDialect.define({
   builtin: '',
 });
 
+const keywordOptions = [...keywords, ...types].map((label) => ({ label, boost: -1 }));
+
 const keywordCompletions = ifNotIn(
   ['QuotedIdentifier', 'String', 'LineComment', 'BlockComment', '.'],
-  completeFromList([...keywords, ...types].map((label) => ({ label, boost: -1 }))),
+  ({ explicit, pos, state }) => {
+    const from = state.wordAt(pos)?.from ?? pos;
+    return from < pos || explicit ? { from, options: keywordOptions, validFor: /^\w*$/ } : null;
+  },
 );
 
 /** Highlights and completes SQLite's keywords, and completes the names in `schema`. */
-export function sqliteLanguage(schema: SQLNamespace): Extension {
+export function sqliteLanguage(schema: Schema): Extension {
   const { language } = dialect;
+  const words = [...keywords, ...types, ...Object.entries(schema).flat(2)];
+  const known = new Set(words.map((word) => word.toUpperCase()));
   const sources = [schemaCompletionSource({ dialect, schema }), keywordCompletions];
-  return [language, sources.map((autocomplete) => language.data.of({ autocomplete }))];
+  return [language, sources.map((one) => language.data.of({ autocomplete: unlessAt(known, one) }))];
+}
+
+/**
+ * Keeps the list closed while the word at the cursor is `known`, unless the user asks for it. An
+ * open list takes the arrow keys, and Enter would then replace a word that was already right.
+ * @param source must be synchronous
+ */
+function unlessAt(known: ReadonlySet<string>, source: CompletionSource): CompletionSource {
+  const isAtKnown = (state: EditorState, position: number): boolean => {
+    const word = state.wordAt(position);
+    return word !== null && known.has(state.sliceDoc(word.from, word.to).toUpperCase());
+  };
+  return (context: CompletionContext): CompletionResult | null => {
+    if (!context.explicit && isAtKnown(context.state, context.pos)) return null;
+    const result = source(context) as CompletionResult | null;
+    const pattern = result?.validFor;
+    if (result === null || !(pattern instanceof RegExp)) return result;
+    return {
+      ...result,
+      validFor: (text, _from, to, state) => pattern.test(text) && !isAtKnown(state, to),
+    };
+  };
 }
