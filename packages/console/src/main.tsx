@@ -1,5 +1,6 @@
 import { render } from 'preact';
 import { App } from './app.tsx';
+import { ignoreStrayClicks } from './double-clicks.ts';
 import './styles/base.css';
 import './styles/layout.css';
 import './styles/parts.css';
@@ -8,4 +9,5 @@ import './styles/sql.css';
 import './styles/statements.css';
 import './styles/table.css';
 
+ignoreStrayClicks();
 render(<App />, document.body);

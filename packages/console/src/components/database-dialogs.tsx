@@ -1,6 +1,7 @@
 import { useRef, useState } from 'preact/hooks';
 import { addressOf } from '../address.ts';
 import { RequestFailed, sendCommand, upload } from '../api.ts';
+import { typedIn } from '../typed-in.ts';
 import { Dialog } from './dialog.tsx';
 
 /** Returns the path of a database in the server's management API. */
@@ -115,12 +116,12 @@ export function TypedName() {
 
 /** @throws RequestFailed unless the user has typed the database's name into `TypedName` */
 export function checkTypedName(form: FormData, database: string): void {
-  if (form.get('name') !== database) throw new RequestFailed('That is not its name.');
+  if (typedIn(form, 'name') !== database.trim()) throw new RequestFailed('That is not its name.');
 }
 
 /** @throws RequestFailed unless the form's field `name` can name a database */
 export function nameIn(form: FormData): string {
-  const name = String(form.get('name')).trim();
+  const name = typedIn(form, 'name');
   // Reject an empty name, `.` and `..`, because a browser would interpret them as part of the URL's
   // path rather than as a name.
   if (/^\.{0,2}$/.test(name)) throw new RequestFailed('This name cannot be used in a URL.');

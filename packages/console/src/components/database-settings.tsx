@@ -8,6 +8,7 @@ import {
 } from '../../../../src/protocol/database-settings.ts';
 import { sendCommand } from '../api.ts';
 import { usePolled } from '../live.ts';
+import { typedIn } from '../typed-in.ts';
 import { managedPath } from './database-dialogs.tsx';
 import { Dialog } from './dialog.tsx';
 import { Notice } from './notice.tsx';
@@ -27,8 +28,8 @@ export function DatabaseSettings({
   const { again, problem, value } = usePolled<DatabaseSettingValues>(path, 5000);
   const [edited, setEdited] = useState<DatabaseSettingName>();
   const [warning, setWarning] = useState<string>();
-  const save = async (form: FormData): Promise<void> => {
-    const sent = sendCommand<{ warning?: string }>('POST', path, Object.fromEntries(form));
+  const save = async (name: DatabaseSettingName, form: FormData): Promise<void> => {
+    const sent = sendCommand<{ warning?: string }>('POST', path, { [name]: typedIn(form, name) });
     setWarning((await sent.finally(again)).warning);
   };
   const valueCell = (name: DatabaseSettingName) =>
@@ -65,7 +66,7 @@ export function DatabaseSettings({
           title={`Change ${edited}`}
           action="Save"
           isRepeatable
-          run={save}
+          run={(form) => save(edited, form)}
           close={() => setEdited(undefined)}
         >
           <SettingField name={edited} initial={value?.[edited] ?? ''} />

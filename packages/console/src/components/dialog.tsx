@@ -70,6 +70,8 @@ export function Dialog(props: DialogProps) {
     event.preventDefault();
     if (mayRun && run !== undefined) perform(run);
   };
+  // An error is about the values that were sent, but an unknown outcome stays unknown.
+  const edited = (): void => setProblem((last) => (isUnknownOutcome(last) ? last : undefined));
   const dismiss = (event: Event): void => {
     event.preventDefault();
     if (isBusy) return;
@@ -98,7 +100,7 @@ export function Dialog(props: DialogProps) {
         onCancel={dismiss}
         onKeyDown={dismissOnEscape}
       >
-        <form ref={form} onSubmit={submit}>
+        <form ref={form} onSubmit={submit} onInput={edited}>
           <h2 id={titleId}>{title}</h2>
           <div class="content">{children}</div>
           {problem && <Notice tone="bad">{problem.message}</Notice>}

@@ -6,6 +6,7 @@ import { Table } from '../components/table.tsx';
 import { number, time } from '../format.ts';
 import { nameOf } from '../server-names.ts';
 import { problemOf } from '../state.ts';
+import { typedIn } from '../typed-in.ts';
 import type { PageProps } from './page-props.ts';
 
 interface Change {
@@ -123,7 +124,7 @@ function AddServer({ mayChange, propose, status }: AddServerProps) {
   const add = (event: SubmitEvent): void => {
     event.preventDefault();
     const form = event.currentTarget as HTMLFormElement;
-    const { address, id } = Object.fromEntries(new FormData(form));
+    const [id, address] = ['id', 'address'].map((field) => typedIn(new FormData(form), field));
     propose({
       title: `Add server ${id}?`,
       text: `The server at ${address} will become a member, and may receive a copy of every database.`,
@@ -141,7 +142,7 @@ function AddServer({ mayChange, propose, status }: AddServerProps) {
       </p>
       <form onSubmit={add}>
         <label>
-          ID <input name="id" inputMode="numeric" pattern="[0-9]+" required size={6} />
+          ID <input name="id" inputMode="numeric" pattern="\s*[0-9]+\s*" required size={6} />
         </label>
         <label>
           Address <input name="address" placeholder="10.0.0.4:9001" required />

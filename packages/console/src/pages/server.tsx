@@ -8,6 +8,7 @@ import { Table } from '../components/table.tsx';
 import { clock, details } from '../format.ts';
 import { usePolled } from '../live.ts';
 import { hasShortId } from '../server-names.ts';
+import { typedIn } from '../typed-in.ts';
 import type { PageProps } from './page-props.ts';
 
 /** Shows this server's extensions, log and settings. */
@@ -120,7 +121,7 @@ function textOf({ unit, value = '–' }: Setting): string {
 function EditSetting({ close, setting }: { setting: Setting; close: () => void }) {
   const { doc, name, unit } = setting;
   const save = async (form: FormData): Promise<void> => {
-    const text = String(form.get('value')).trim();
+    const text = typedIn(form, 'value');
     // The server would read it as milliseconds, where the user may mean seconds.
     if (unit !== undefined && (parseCount(text) ?? 0) > 0)
       throw new RequestFailed(`Add a unit, as in ${text} ms or ${text} s.`);

@@ -11,6 +11,7 @@ import { Results } from '../script/results.tsx';
 import { type Script, ScriptRun } from '../script/script-run.ts';
 import type { Schema } from '../script/sqlite-language.ts';
 import { runInternalSql, textOf } from '../sql.ts';
+import { typedIn } from '../typed-in.ts';
 import type { PageProps } from './page-props.ts';
 
 /** The last run of each draft, which the user finds again after a visit to another page. */
@@ -38,8 +39,8 @@ export function Sql({ live: { status }, rest: [chosen, table] }: PageProps) {
 function NewDatabase() {
   const open = (event: SubmitEvent): void => {
     event.preventDefault();
-    const { name } = Object.fromEntries(new FormData(event.currentTarget as HTMLFormElement));
-    location.hash = addressOf('sql', String(name));
+    const form = new FormData(event.currentTarget as HTMLFormElement);
+    location.hash = addressOf('sql', typedIn(form, 'name'));
   };
   return (
     <form onSubmit={open}>
@@ -101,7 +102,9 @@ function Workbench({ database, draft, status, table }: WorkbenchProps) {
           }}
         >
           {names.map((name) => (
-            <option key={name}>{name}</option>
+            <option key={name} value={name}>
+              {name}
+            </option>
           ))}
         </select>
         <span class="space" />

@@ -4,6 +4,7 @@ import { type StatementReport, type StatementRow, sendCommand } from '../api.ts'
 import { Bottlenecks } from '../components/bottlenecks.tsx';
 import { Confirm } from '../components/confirm.tsx';
 import { Notice } from '../components/notice.tsx';
+import { Options } from '../components/options.tsx';
 import { type Column, Table } from '../components/table.tsx';
 import { number } from '../format.ts';
 import { type Live, usePolled } from '../live.ts';
@@ -65,11 +66,7 @@ export function Statements({ bottlenecks, status }: Pick<Live, 'bottlenecks' | '
             onChange={(event) => setDatabase(event.currentTarget.value)}
           >
             <option value="">All databases</option>
-            {databases.map((name) => (
-              <option key={name} value={name}>
-                {name}
-              </option>
-            ))}
+            <Options names={databases} chosen={filter.database} />
           </select>
           <button type="button" onClick={() => setResetting(true)}>
             Reset

@@ -1,3 +1,4 @@
+import { Options } from '../components/options.tsx';
 import type { Column } from './description.ts';
 import { type Filter, needsText, operators } from './view.ts';
 
@@ -22,11 +23,7 @@ export function Filters({ columns, filters, change }: FiltersProps) {
               value={filter.column}
               onChange={({ currentTarget }) => set({ column: currentTarget.value })}
             >
-              {names.map((name) => (
-                <option key={name} value={name}>
-                  {name}
-                </option>
-              ))}
+              <Options names={names} chosen={filter.column} />
             </select>
             <select
               aria-label="Condition"

@@ -32,7 +32,7 @@ export interface Filter {
 
 /** The search, filters, sort order and page that select which rows are shown. */
 export interface View {
-  /** A string to search for in all columns. */
+  /** A string to search for in all columns. Unlike in a filter, spaces around it do not count. */
   readonly search: string;
   readonly filters: readonly Filter[];
   readonly sort: { readonly column: string; readonly falls: boolean } | undefined;
@@ -153,11 +153,12 @@ function conditionOf(table: Description, { search, filters }: View): Fragment {
     const isUnfinished = needsText(filter) && filter.text === '';
     return isUnfinished ? [] : [filterCondition(column, filter)];
   });
-  if (search !== '') {
+  const sought = search.trim();
+  if (sought !== '') {
     // Write "any column matches" as `1 IN (match, match, …)`. For a table with many columns, a
     // chain of ORs would exceed SQLite's limit on expression depth.
     const matches = joined(
-      table.columns.map(({ name }) => containsSql(columnSql(name), search)),
+      table.columns.map(({ name }) => containsSql(columnSql(name), sought)),
       ', ',
     );
     conditions.push(joined(['1 IN (', matches, ')']));
