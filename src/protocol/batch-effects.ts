@@ -4,6 +4,8 @@ export interface StepEffect {
   readonly committed: boolean;
   /** Whether no transaction was open after the step. */
   readonly is_autocommit: boolean;
+  /** If the step succeeded, how much it added to `total_changes()`, which counts triggers too. */
+  readonly total_row_count?: number;
   /** If the step failed, the number of changed rows that it committed, not counting triggers. */
   readonly kept_row_count?: number;
   /** If SQLite has located the step's error, its offset in the UTF-8 bytes of the SQL. */

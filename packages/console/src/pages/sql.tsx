@@ -1,4 +1,4 @@
-import { useEffect, useRef, useState } from 'preact/hooks';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import { quotedName } from '../../../../src/base/sql-names.ts';
 import { addressOf } from '../address.ts';
 import { useAfterWrites } from '../after-writes.ts';
@@ -88,6 +88,19 @@ function Workbench({ database, draft, status, table }: WorkbenchProps) {
   useEffect(() => {
     if (table && !kept) run();
   }, []);
+  // The page renders again every second, which must not repeat the work for thousands of cells.
+  const results = useMemo(
+    () =>
+      current?.outcome && (
+        <Results
+          key={current}
+          outcome={current.outcome}
+          tookMs={current.tookMs}
+          database={database}
+        />
+      ),
+    [current?.outcome],
+  );
   const { databases } = status;
   const names = databases.includes(database) ? databases : [database, ...databases];
   return (
@@ -147,14 +160,7 @@ function Workbench({ database, draft, status, table }: WorkbenchProps) {
             </button>
           </p>
         )}
-        {current?.outcome && (
-          <Results
-            key={current}
-            outcome={current.outcome}
-            tookMs={current.tookMs}
-            database={database}
-          />
-        )}
+        {results}
       </div>
       {doubt && (
         <Confirm

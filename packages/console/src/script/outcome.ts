@@ -2,11 +2,12 @@ import {
   changesRows,
   leadingTokens,
   pragmaOf,
+  skipExplain,
   transactionControlOf,
 } from '../../../../src/base/sql-kinds.ts';
 import { pragmaTraits } from '../../../../src/base/sql-pragmas.ts';
 import { isUnknownOutcome } from '../api.ts';
-import { counted } from '../format.ts';
+import { counted, number } from '../format.ts';
 import type { Report, Result } from '../sql.ts';
 
 const lineFeed = 0x0a;
@@ -23,6 +24,8 @@ export interface Step {
   readonly result: Result;
   /** What it changed, and whether that lasted. Empty if its rows say it all. */
   readonly summary: string;
+  /** Replaces the rows of a query plan that has none. */
+  readonly emptyPlan: string | undefined;
   /** Whether its transaction is not known to have been committed. */
   readonly isInVain: boolean;
 }
@@ -65,7 +68,7 @@ export function outcomeOf(statements: readonly PlacedStatement[], report: Report
       if (control.action === 'rollback-to') undo('Rolled back.', at, savepoints[depth]?.from);
       savepoints.splice(control.action === 'release' ? depth : depth + 1);
     }
-    const rows = changesRows(sql) ? `${counted(result.affected_row_count, 'row')} changed.` : '';
+    const rows = changesRows(sql) ? changesOf(result, effects.steps[at]?.total_row_count) : '';
     let summary = rows || (result.cols.length === 0 ? 'Done.' : '');
     if (begin === undefined && !isOutside) {
       begin = at + 1;
@@ -76,7 +79,7 @@ export function outcomeOf(statements: readonly PlacedStatement[], report: Report
       summary = committed ? 'Committed the transaction.' : 'Rolled back the transaction.';
     } else if (committed && !isExplain(sql)) summary = `${rows} Committed.`.trim();
     else if (begin !== undefined) summary = remarkInTransaction(sql) ?? summary;
-    steps.push({ line, result, summary, isInVain: false });
+    steps.push({ line, result, summary, emptyPlan: emptyPlanOf(sql, result), isInVain: false });
   }
   undo(isUnknown ? 'It is unknown whether this was committed.' : 'Rolled back.', steps.length);
   return {
@@ -86,6 +89,21 @@ export function outcomeOf(statements: readonly PlacedStatement[], report: Report
     hasCommitted: statements.some(({ sql }, at) => effects.steps[at]?.committed && !isExplain(sql)),
     isUnknown,
   };
+}
+
+/** SQLite's count leaves out the work of triggers, which is all that a write to a view does. */
+function changesOf({ affected_row_count: own }: Result, total = own): string {
+  if (total <= own) return `${counted(own, 'row')} changed.`;
+  if (own === 0) return `${counted(total, 'row')} changed by triggers.`;
+  return `${counted(own, 'row')} changed, and ${number(total - own)} more as a side effect.`;
+}
+
+function emptyPlanOf(sql: string, { rows }: Result): string | undefined {
+  if (rows.length > 0 || !isExplain(sql)) return undefined;
+  const reason = skipExplain(sql).is('DELETE')
+    ? 'SQLite would delete all rows at once'
+    : 'this statement searches no table';
+  return `There is no query plan, because ${reason}. The statement was not run.`;
 }
 
 /** The server counts an explained PRAGMA as a write, because SQLite applies some while compiling. */

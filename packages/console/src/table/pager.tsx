@@ -1,4 +1,4 @@
-import { useState } from 'preact/hooks';
+import { PageButtons } from '../components/page-buttons.tsx';
 import { number } from '../format.ts';
 import type { Shown } from './live-rows.ts';
 import { pageSizes, type View } from './view.ts';
@@ -34,61 +34,12 @@ export function Pager({ shown, total, view: { page, pageSize }, change }: PagerP
           </option>
         ))}
       </select>
-      <PageNumber page={page} pages={pages} goTo={(page) => change({ page })} />
-      <span class="buttons">
-        <button type="button" disabled={page === 0} onClick={() => change({ page: 0 })}>
-          First
-        </button>
-        <button type="button" disabled={page === 0} onClick={() => change({ page: page - 1 })}>
-          Previous
-        </button>
-        <button
-          type="button"
-          disabled={(page + 1) * pageSize >= (total ?? count)}
-          onClick={() => change({ page: page + 1 })}
-        >
-          Next
-        </button>
-        <button
-          type="button"
-          disabled={pages === undefined || page === pages - 1}
-          onClick={() => change({ page: (pages ?? 1) - 1 })}
-        >
-          Last
-        </button>
-      </span>
-    </div>
-  );
-}
-
-interface PageNumberProps {
-  readonly page: number;
-  readonly pages: number | undefined;
-  readonly goTo: (page: number) => void;
-}
-
-function PageNumber({ page, pages, goTo }: PageNumberProps) {
-  // Keep the page number that is being typed in separate state. The component rerenders every
-  // second, which would otherwise reset the input to the current page.
-  const [draft, setDraft] = useState<string>();
-  const commit = (text: string): void => {
-    setDraft(undefined);
-    const wanted = Math.min(Math.trunc(Number(text)), pages ?? Number.POSITIVE_INFINITY);
-    if (wanted >= 1) goTo(wanted - 1);
-  };
-  return (
-    <label class="quiet">
-      Page{' '}
-      <input
-        type="number"
-        aria-label="Page number"
-        min={1}
-        max={pages}
-        value={draft ?? page + 1}
-        onInput={({ currentTarget }) => setDraft(currentTarget.value)}
-        onChange={({ currentTarget }) => commit(currentTarget.value)}
+      <PageButtons
+        page={page}
+        pages={pages}
+        hasNext={(page + 1) * pageSize < (total ?? count)}
+        goTo={(page) => change({ page })}
       />
-      {pages !== undefined && ` of ${number(pages)}`}
-    </label>
+    </div>
   );
 }

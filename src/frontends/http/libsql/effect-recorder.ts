@@ -19,8 +19,11 @@ export class EffectRecorder {
     const { commits, state } = session;
     try {
       const result = await run();
-      const committed = session.commits > commits;
-      this.#steps[step] = { committed, is_autocommit: !session.inTransaction };
+      this.#steps[step] = {
+        committed: session.commits > commits,
+        is_autocommit: !session.inTransaction,
+        total_row_count: Number(session.state.totalChanges - state.totalChanges),
+      };
       return result;
     } catch (error) {
       // ON CONFLICT FAIL keeps the rows before the one that failed. Only the leader knows whether
