@@ -518,7 +518,7 @@ t.test(
         const url = `http://${follower.address}/v1/namespaces/late/create`;
         const creation = fetch(url, { method: 'POST' });
         await goTo('databases');
-        await page.getByRole('alert').getByText('no leader was found in time').waitFor();
+        await page.getByRole('alert').getByText('No leader.').waitFor();
         t.match(await (await creation).json(), { code: 'NO_LEADER' });
       },
     );

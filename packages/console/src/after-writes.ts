@@ -11,7 +11,7 @@ const restFactor = 5;
 
 /**
  * Calls `read` now, and again whenever the data may have changed or the server did not respond. A
- * new `key` aborts it and starts over.
+ * new `key` or a new leader aborts it and starts over. Without a leader, nothing is read.
  */
 export function useAfterWrites(
   key: string,
@@ -22,7 +22,9 @@ export function useAfterWrites(
   // entries and cannot detect writes, so use its uptime instead, which changes constantly.
   const version = useRef(0);
   version.current = status.role === 'spare' ? status.uptimeMs : status.appliedIndex;
+  const leaderId = status.leader?.id;
   useEffect(() => {
+    if (leaderId === undefined) return undefined;
     const left = new AbortController();
     let timer: ReturnType<typeof setTimeout> | undefined;
     let readVersion: number | undefined;
@@ -44,5 +46,5 @@ export function useAfterWrites(
       clearTimeout(timer);
       left.abort();
     };
-  }, [key]);
+  }, [key, leaderId]);
 }

@@ -57,6 +57,21 @@ export function isUnknownOutcome(error: unknown): boolean {
   return error instanceof RequestFailed && error.code === 'OUTCOME_UNKNOWN';
 }
 
+/** An error without a code is a broken connection. */
+const transientCodes = [
+  undefined,
+  'CERTIFICATE_ENDED',
+  'NO_LEADER',
+  'STOPPING',
+  'BUSY',
+  'TOO_MANY_SUBSCRIPTIONS',
+];
+
+/** Returns whether the error says nothing about the request, so that a read is worth retrying. */
+export function isTransient({ code }: RequestFailed): boolean {
+  return transientCodes.includes(code);
+}
+
 /** Extracts the error from a response whose status is not OK. */
 export async function failureOf(response: Response): Promise<RequestFailed> {
   const reply: unknown = await response.json().catch(() => undefined);

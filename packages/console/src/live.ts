@@ -94,13 +94,22 @@ export interface Polled<T> {
   readonly again: () => void;
 }
 
+/**
+ * Like `usePolled`, for a resource that needs a leader. It pauses while there is none, because the
+ * waiting requests would use up the browser's six connections, and the server would seem dead.
+ */
+export function usePolledFromLeader<T>(path: string, everyMs: number, status: Status): Polled<T> {
+  return usePolled(path, everyMs, status.leader === undefined);
+}
+
 /** Polls `path` at a fixed interval. */
-export function usePolled<T>(path: string, everyMs: number): Polled<T> {
+export function usePolled<T>(path: string, everyMs: number, isPaused = false): Polled<T> {
   const [state, setState] = useState<{ value?: T; of?: string; error?: RequestFailed | undefined }>(
     {},
   );
   const [round, setRound] = useState(0);
   useEffect(() => {
+    if (isPaused) return setState((last) => ({ ...last, error: undefined }));
     let timer: ReturnType<typeof setTimeout> | undefined;
     const left = new AbortController();
     const pollOnce = async (): Promise<void> => {
@@ -119,7 +128,7 @@ export function usePolled<T>(path: string, everyMs: number): Polled<T> {
       left.abort();
       clearTimeout(timer);
     };
-  }, [path, everyMs, round]);
+  }, [path, everyMs, round, isPaused]);
   return {
     value: state.value,
     isCurrent: state.of === path,

@@ -2,7 +2,7 @@ import { internalHint } from '../../../src/base/sql-hints.ts';
 import { onlyReads } from '../../../src/base/sql-kinds.ts';
 import { textOf as printed } from '../../../src/formats/cells.ts';
 import type { BatchEffects } from '../../../src/protocol/batch-effects.ts';
-import { RequestFailed, sendCommand, sendQuery } from './api.ts';
+import { isTransient, RequestFailed, sendCommand, sendQuery } from './api.ts';
 
 /**
  * A value in a result. Integers are strings, because a JavaScript number would round large ones.
@@ -91,12 +91,12 @@ export async function runScript(
 
 /**
  * Like `runScript`, for statements that must all succeed.
- * @throws ScriptStopped if one fails, and RequestFailed if the server has not reported on them
+ * @throws ScriptStopped if one fails, and RequestFailed if the cluster could not run them
  */
 export async function runSql(...script: Parameters<typeof runScript>): Promise<readonly Result[]> {
   const { error, results } = await runScript(...script);
-  if (error !== undefined) throw error;
-  return results;
+  if (error === undefined) return results;
+  throw isTransient(error) ? new RequestFailed(error.message, error.code) : error;
 }
 
 /** Like `runSql`, for the console's own queries, which stay out of the statement statistics. */

@@ -6,8 +6,8 @@ import {
   inheritedValue,
   quotaNames,
 } from '../../../../src/protocol/database-settings.ts';
-import { sendCommand } from '../api.ts';
-import { usePolled } from '../live.ts';
+import { type Status, sendCommand } from '../api.ts';
+import { usePolledFromLeader } from '../live.ts';
 import { typedIn } from '../typed-in.ts';
 import { managedPath } from './database-dialogs.tsx';
 import { Dialog } from './dialog.tsx';
@@ -16,16 +16,16 @@ import { Table } from './table.tsx';
 
 const names = Object.keys(databaseSettingTable) as DatabaseSettingName[];
 
+interface DatabaseSettingsProps {
+  readonly database: string;
+  readonly status: Status;
+  readonly mayManage: boolean;
+}
+
 /** Shows a database's settings, and lets its managers change them. */
-export function DatabaseSettings({
-  database,
-  mayManage,
-}: {
-  database: string;
-  mayManage: boolean;
-}) {
+export function DatabaseSettings({ database, mayManage, status }: DatabaseSettingsProps) {
   const path = `${managedPath(database)}/settings`;
-  const { again, problem, value } = usePolled<DatabaseSettingValues>(path, 5000);
+  const { again, problem, value } = usePolledFromLeader<DatabaseSettingValues>(path, 5000, status);
   const [edited, setEdited] = useState<DatabaseSettingName>();
   const [warning, setWarning] = useState<string>();
   const save = async (name: DatabaseSettingName, form: FormData): Promise<void> => {

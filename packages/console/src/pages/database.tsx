@@ -9,10 +9,11 @@ import { DatabaseActions } from '../components/database-actions.tsx';
 import { managedPath } from '../components/database-dialogs.tsx';
 import { DatabaseSettings } from '../components/database-settings.tsx';
 import { Figure } from '../components/figure.tsx';
+import { NoLeader } from '../components/no-leader.tsx';
 import { Notice } from '../components/notice.tsx';
 import { Table } from '../components/table.tsx';
 import { bytes, clock, counted, number, time } from '../format.ts';
-import { usePolled } from '../live.ts';
+import { usePolledFromLeader } from '../live.ts';
 import { runInternalSql, ScriptStopped, textOf } from '../sql.ts';
 
 interface DatabasePageProps {
@@ -33,7 +34,7 @@ interface TableInfo {
 
 /** The page for one database, with its tables, usage, settings and connection details. */
 export function DatabasePage({ database, status }: DatabasePageProps) {
-  const stats = usePolled<DatabaseUsage>(`${managedPath(database)}/stats`, 2000);
+  const stats = usePolledFromLeader<DatabaseUsage>(`${managedPath(database)}/stats`, 2000, status);
   const { isMissing, problem, value: usage } = stats;
   const [showsUrls, setShowsUrls] = useState(false);
   const title = (
@@ -81,6 +82,7 @@ export function DatabasePage({ database, status }: DatabasePageProps) {
             </button>
           </div>
         </div>
+        <NoLeader status={status} />
         {problem && <Notice tone="bad">{problem}</Notice>}
         {usage && <Usage {...usage} />}
         {(usage ?? status.databases.includes(database)) && (
@@ -88,7 +90,9 @@ export function DatabasePage({ database, status }: DatabasePageProps) {
         )}
       </section>
       {usage && <Meter totals={usage.totals} />}
-      {usage && <DatabaseSettings database={database} mayManage={usage.mayManage} />}
+      {usage && (
+        <DatabaseSettings database={database} status={status} mayManage={usage.mayManage} />
+      )}
       {usage?.mayManage && <DatabaseActions database={database} />}
       {showsUrls && (
         <Connect database={database} status={status} close={() => setShowsUrls(false)} />
@@ -155,7 +159,7 @@ function Tables({ database, status }: DatabasePageProps) {
       setTables(await readTables(database, signal));
       setProblem(undefined);
     } catch (error) {
-      setProblem((error as Error).message);
+      if (!signal.aborted) setProblem((error as Error).message);
       throw error;
     }
   });

@@ -7,10 +7,11 @@ import type {
 import { addressOf, setParameters } from '../address.ts';
 import { CreateDatabase, ImportDatabase } from '../components/database-dialogs.tsx';
 import { Leases } from '../components/leases.tsx';
+import { NoLeader } from '../components/no-leader.tsx';
 import { Notice } from '../components/notice.tsx';
 import { type Column, Table } from '../components/table.tsx';
 import { bytes, clock, number } from '../format.ts';
-import { usePolled } from '../live.ts';
+import { usePolledFromLeader } from '../live.ts';
 import { DatabasePage } from './database.tsx';
 import type { PageProps } from './page-props.ts';
 import { TablePage } from './table.tsx';
@@ -46,9 +47,14 @@ function DatabaseList({ live: { status }, parameters, viewer }: PageProps) {
     );
   const cursor = cursors.at(-1);
   const query = new URLSearchParams({ ...view, limit: `${pageSize}`, ...(cursor && { cursor }) });
-  const { isCurrent, problem, value: last } = usePolled<UsagePage>(`/v1/namespaces?${query}`, 2000);
+  const {
+    isCurrent,
+    problem,
+    value: last,
+  } = usePolledFromLeader<UsagePage>(`/v1/namespaces?${query}`, 2000, status);
   // The rows of another search or order may stay while the next ones load, but not in their place.
-  const value = isCurrent || problem === undefined ? last : undefined;
+  const isAvailable = problem === undefined && status.leader !== undefined;
+  const value = isCurrent || isAvailable ? last : undefined;
   const next = isCurrent ? value?.next : undefined;
   const sorting = (sort: NonNullable<UsageQuery['sort']>) => ({
     isActive: view.sort === sort,
@@ -79,7 +85,7 @@ function DatabaseList({ live: { status }, parameters, viewer }: PageProps) {
       cell: ({ lastWrite }) => (lastWrite === null ? '–' : clock(Date.parse(lastWrite))),
     },
   ];
-  const whyUnknown = problem ? 'The list is not available.' : 'Loading…';
+  const whyUnknown = isAvailable ? 'Loading…' : 'The list is not available.';
   const whyEmpty = view.search === '' ? 'There are no databases yet.' : 'No databases match.';
   return (
     <>
@@ -108,6 +114,7 @@ function DatabaseList({ live: { status }, parameters, viewer }: PageProps) {
         </div>
         {dialog === 'create' && <CreateDatabase close={close} />}
         {dialog === 'import' && <ImportDatabase close={close} />}
+        <NoLeader status={status} />
         {problem && <Notice tone="bad">{problem}</Notice>}
         <Table
           label="Databases"

@@ -1,5 +1,5 @@
 import { useEffect, useState } from 'preact/hooks';
-import { RequestFailed } from '../api.ts';
+import { isTransient, RequestFailed } from '../api.ts';
 import { heartbeatMs, liveRows } from '../live-query.ts';
 import { type Description, describe } from './description.ts';
 import { decoded, type StoredValue } from './values.ts';
@@ -47,15 +47,6 @@ interface Listener {
 const retryMs = 1000;
 /** Tolerate a late heartbeat, but mark the rows as possibly stale after several missed ones. */
 const staleAfterMs = 4 * heartbeatMs;
-/** The error codes that are worth retrying. An error without a code is a broken connection. */
-const transientErrors = [
-  undefined,
-  'CERTIFICATE_ENDED',
-  'NO_LEADER',
-  'STOPPING',
-  'BUSY',
-  'TOO_MANY_SUBSCRIPTIONS',
-];
 
 /**
  * Subscribes to one page of a table while the tab is visible, and resubscribes after schema changes
@@ -123,7 +114,7 @@ async function follow(
       }
     } catch (error) {
       if (!(error instanceof RequestFailed)) throw error;
-      failedStamp = transientErrors.includes(error.code) ? undefined : table?.stamp;
+      failedStamp = isTransient(error) ? undefined : table?.stamp;
       tell({ problem: error.message, isFollowing: false });
     }
     await new Promise((resolve) => setTimeout(resolve, retryMs));
