@@ -11,7 +11,7 @@ import { stateOf } from '../state.ts';
 import type { PageProps } from './page-props.ts';
 
 /** Shows the cluster's current health and load. */
-export function Overview({ live }: PageProps) {
+export function Overview({ live, viewer }: PageProps) {
   const { load, moments, status } = live;
   const state = stateOf(live);
   const times = moments.map(({ at }) => at / 1000);
@@ -91,10 +91,12 @@ export function Overview({ live }: PageProps) {
           <Figure name="Uptime" value={time(status.uptimeMs)} />
         </dl>
       </section>
-      <section class="panel">
-        <h2>Recent events</h2>
-        <Events servers={status.servers} />
-      </section>
+      {viewer.mayChange && (
+        <section class="panel">
+          <h2>Recent events</h2>
+          <Events servers={status.servers} />
+        </section>
+      )}
     </div>
   );
 }

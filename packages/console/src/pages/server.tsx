@@ -11,7 +11,7 @@ import { hasShortId } from '../server-names.ts';
 import { typedIn } from '../typed-in.ts';
 import type { PageProps } from './page-props.ts';
 
-/** Shows this server's extensions, log and settings. */
+/** Shows this server's extensions and, to an administrator, its log and settings. */
 export function Server({ live: { status }, viewer }: PageProps) {
   return (
     <>
@@ -23,8 +23,8 @@ export function Server({ live: { status }, viewer }: PageProps) {
         </p>
       </section>
       <Extensions status={status} />
-      <Log />
-      <Settings mayChange={viewer.mayChange} />
+      {viewer.mayChange && <Log />}
+      {viewer.mayChange && <Settings />}
     </>
   );
 }
@@ -65,7 +65,7 @@ function Log() {
   );
 }
 
-function Settings({ mayChange }: { mayChange: boolean }) {
+function Settings() {
   const { again, problem, value = [] } = usePolled<Setting[]>('/api/settings', 10_000);
   const [edited, setEdited] = useState<Setting>();
   const close = (): void => {
@@ -87,7 +87,7 @@ function Settings({ mayChange }: { mayChange: boolean }) {
           {
             title: 'Value',
             cell: (setting) =>
-              setting.live && mayChange ? (
+              setting.live ? (
                 <button
                   type="button"
                   class="plain setting"
