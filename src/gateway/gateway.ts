@@ -7,6 +7,7 @@ import type { Output } from './ports/output.ts';
 import type { Interruption, RunningStatement, SessionStatus } from './ports/session-status.ts';
 import { RequestLoop } from './request-loop.ts';
 import { coreHandlers, type FeatureHandlers, type Handlers } from './requests/handlers.ts';
+import { blockersOf } from './sessions/blockers.ts';
 import { ClientMemory } from './sessions/client-memory.ts';
 import { ConnectionLimits, type ConnectionUse, type Place } from './sessions/connection-limits.ts';
 import { EngineInUse } from './sessions/engine-in-use.ts';
@@ -108,7 +109,9 @@ export class Gateway implements LeadershipListener {
 
   /** Returns the status of every connected client. */
   sessions(): SessionStatus[] {
-    return Array.from(this.#loops, ([id, loop]) => ({ id, ...loop.status }));
+    const loops = [...this.#loops];
+    const blockers = blockersOf(loops.map(([id, { session }]) => [id, session.open]));
+    return loops.map(([id, loop]) => ({ id, ...loop.status, blockedBy: blockers.get(id) }));
   }
 
   /**

@@ -1,10 +1,13 @@
 import t from 'tap';
+import { sessionsTable } from '../../src/cli/commands/sessions.ts';
 import { extensionSchema } from '../../src/protocol/table.ts';
 import { blob, frame, request, uint64 } from '../support/wire.ts';
 import { Harness } from './harness.ts';
 
 const idOf = (harness: Harness, sql: string): number =>
   harness.gateway.sessions().find((session) => session.sql === sql)?.id ?? 0;
+
+const blockers = (harness: Harness) => harness.gateway.sessions().map(({ blockedBy }) => blockedBy);
 
 const insert = 'INSERT INTO t VALUES (1)';
 
@@ -19,7 +22,9 @@ t.test('an operator ends a statement that waits for the write lock', async (t) =
     { id: 1, doing: 'transaction', forMs: 50, holdsWriteLock: true, database: 'test.db' },
     { id: 2, doing: 'statement', forMs: 50, holdsWriteLock: false, waitsFor: 'the write lock' },
   ]);
+  t.strictSame(blockers(harness), [undefined, 1]);
   t.equal(harness.gateway.interrupt(2), 'statement');
+  t.strictSame(blockers(harness), [undefined, undefined]);
   t.equal(await waiter.rows(), 'failure 9 interrupted');
 
   t.equal(harness.gateway.interrupt(2), 'nothing', 'it runs nothing any more');
@@ -59,6 +64,26 @@ t.test('nor an import, which is listed until it has committed', async (t) => {
   harness.consensus.commit();
   await client.expect('empty');
   t.match(harness.gateway.sessions(), [{ doing: 'nothing' }]);
+});
+
+t.test('an uncommitted write blocks the later requests of its database', async (t) => {
+  const harness = new Harness();
+  const clients = [await harness.open(), await harness.open(), await harness.open()];
+  const [second, first, reader] = clients;
+  await first.exec('CREATE TABLE t (x)');
+  harness.consensus.committing = false;
+  for (const writer of [first, second]) {
+    writer.send(request.execSql(insert));
+    await harness.advance(50);
+  }
+  reader.send(request.execSql('UPDATE t SET x = 2 WHERE x = 9'));
+  await harness.advance(50);
+  t.strictSame(blockers(harness), [2, undefined, 2]);
+  t.match(sessionsTable(harness.gateway.sessions()), 'the commit, behind 2');
+  harness.consensus.committing = true;
+  harness.consensus.commit();
+  for (const client of clients) await client.expect('result');
+  t.strictSame(blockers(harness), [undefined, undefined, undefined]);
 });
 
 t.test('and a query whose client does not read', async (t) => {

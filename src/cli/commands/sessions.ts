@@ -124,9 +124,14 @@ export function sessionsTable(sessions: readonly ClientStatus[], sqlLength = 60)
     session.database ?? '-',
     session.forMs === undefined ? '-' : duration(session.forMs),
     session.holdsWriteLock ? 'yes' : '-',
-    session.doing === 'transaction' ? 'its client' : (session.waitsFor ?? '-'),
+    awaitedBy(session),
     textOf(session).slice(0, sqlLength),
   ]);
+}
+
+function awaitedBy({ blockedBy, doing, waitsFor = '-' }: ClientStatus): string {
+  if (doing === 'transaction') return 'its client';
+  return blockedBy === undefined ? waitsFor : `${waitsFor}, behind ${blockedBy}`;
 }
 
 function textOf({ doing, sql, subscription }: ClientStatus): string {

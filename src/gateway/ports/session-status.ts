@@ -52,6 +52,8 @@ export type SessionStatus = Dated & {
   readonly forMs: number | undefined;
   /** What the request in flight is waiting for. See `RunningStatement`. */
   readonly waitsFor: string | undefined;
+  /** The id of the connection whose write lock or earlier commit this one is waiting for. */
+  readonly blockedBy?: number | undefined;
   /** True if a statement is executing, on any thread, as opposed to waiting. */
   readonly isRunning: boolean;
   /** True if this client is blocking other writers to the database. */

@@ -16,6 +16,8 @@ export interface ResponseConditionsDependencies {
  * that is later lost in a leadership change, or that another leader has already overwritten.
  */
 export class ResponseConditions {
+  /** The version whose commit the request is waiting for, and whether it wrote that version. */
+  pendingCommit: { readonly version: number; readonly isOwn: boolean } | undefined;
   readonly #deps: ResponseConditionsDependencies;
   /** The newest database version that the response depends on. */
   #version = 0;
@@ -151,7 +153,12 @@ export class ResponseConditions {
     const version = this.#newest();
     this.#awaitedCommit = true;
     if (!this.#hasWritten) replica.onCommitNeeded?.();
-    yield* task.pause((waiter) => replica.whenCommitted(version, waiter), 'leadershipLost');
+    this.pendingCommit = { version, isOwn: this.#hasWritten };
+    try {
+      yield* task.pause((waiter) => replica.whenCommitted(version, waiter), 'leadershipLost');
+    } finally {
+      this.pendingCommit = undefined;
+    }
   }
 
   /** @throws DqliteError `notLeader` */

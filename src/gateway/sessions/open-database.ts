@@ -327,6 +327,10 @@ export class OpenDatabase {
     return this.#writeAccess.holdsLock || this.external?.holdsLock === true;
   }
 
+  get awaitsLock(): boolean {
+    return this.#writeAccess.isQueued;
+  }
+
   /** @throws DqliteError `mayOnlyRead`, `leased` */
   checkWrites(): void {
     this.#writeAccess.checkWrites();

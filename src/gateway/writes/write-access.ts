@@ -39,6 +39,8 @@ export interface WriteAccessDependencies {
 export class WriteAccess {
   /** The lease under which the session writes. Change it only while the lock is not held. */
   lease: string | undefined;
+  /** True while a request is in the queue for the write lock. */
+  isQueued = false;
   readonly #deps: WriteAccessDependencies;
   readonly #lock: WriteLock;
   #holdsLock = false;
@@ -248,9 +250,11 @@ export class WriteAccess {
     if (busyTimeoutMs === 0 && lock.held) throw DqliteError.of('busy');
     const { clock, onWaited, task } = this.#deps;
     const since = clock.now();
+    this.isQueued = lock === this.#lock;
     try {
       yield* task.pause((waiter) => lock.wait(waiter, busyTimeoutMs), 'notLeader');
     } finally {
+      this.isQueued = false;
       onWaited?.(clock.now() - since);
     }
   }

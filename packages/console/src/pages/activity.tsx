@@ -82,13 +82,14 @@ function Sessions({ mayEnd, status }: { mayEnd: boolean; status: Status }) {
           own.value && peers.value ? 'No running statements or open transactions.' : 'Loading…'
         }
         columns={[
+          { title: 'ID', isNumber: true, cell: ({ id }) => id },
           { title: 'Duration', isNumber: true, cell: ({ forMs }) => time(forMs) },
           {
             title: 'Database',
             cell: ({ database }) => <span class="long-name">{database ?? '–'}</span>,
           },
           { title: 'Statement', cell: (session) => <Doing session={session} /> },
-          { title: 'State', cell: stateOf },
+          { title: 'State', cell: (session) => <State session={session} all={value} /> },
           {
             title: 'Server',
             minor: true,
@@ -154,6 +155,25 @@ function Doing({ session: { doing, sql, subscription } }: { session: Session }) 
   if (subscription === 'follow') return <em>dqlited follow</em>;
   if (subscription === 'changes') return <em>change feed</em>;
   return sql === undefined ? <>–</> : <code class="text">{sql}</code>;
+}
+
+/** Shows what a session is waiting for, who blocks it, and how many others it blocks. */
+function State({ all, session }: { all: readonly Listed[]; session: Listed }) {
+  const { blockedBy, id, server } = session;
+  const neighbors = all.filter((one) => one.server === server);
+  const blocker = neighbors.find((one) => one.id === blockedBy);
+  const blocked = neighbors.filter((one) => one.blockedBy === id).length;
+  return (
+    <>
+      {stateOf(session)}
+      {blockedBy !== undefined && (
+        <div class="warn">
+          blocked by {blocker?.doing === 'import' ? 'the import of ' : ''}connection {blockedBy}
+        </div>
+      )}
+      {blocked > 0 && <div class="warn">blocks {counted(blocked, 'connection')}</div>}
+    </>
+  );
 }
 
 function stateOf({ doing, holdsWriteLock, isRunning, waitsFor }: Session): string {
