@@ -2,7 +2,7 @@
 // of the leader's.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { errorTable } from '../base/errors.ts';
+import { type ErrorName, errorTable, Failure } from '../base/errors.ts';
 import type { Role } from '../protocol/log.ts';
 import { ClientError } from '../wire/client-error.ts';
 import type { Cluster } from '../wire/queries/cluster.ts';
@@ -22,6 +22,9 @@ export async function afterOtherChanges(
         const message = 'the deadline passed while waiting for another membership change';
         throw new ClientError('timeout', message, { cause: error });
       }
+      // The leader's message also reaches the console and other clients, which have no such flag.
+      if (isRefusal(error, 'noMajorityLeft'))
+        throw new Failure(`${(error as Error).message}, or use --force`);
       if (!isRefusal(error, 'changeInProgress')) throw error;
       await sleep(retryAfterMs);
     }
@@ -44,6 +47,6 @@ export async function ensureRole(
   }
 }
 
-function isRefusal(error: unknown, name: 'badServerRole' | 'changeInProgress'): boolean {
-  return error instanceof ClientError && error.message === errorTable[name].message;
+function isRefusal(error: unknown, name: ErrorName): boolean {
+  return error instanceof ClientError && error.message.startsWith(errorTable[name].message);
 }

@@ -65,8 +65,8 @@ function mayRespond(core: Core, leader: Leader, pending: PendingChange, { id }: 
  */
 function advice(leader: Leader, pending: PendingChange, missing: readonly Server[]): string {
   const down = missing.filter(({ id }) => !responded(leader, pending, id));
-  if (down.length > 0) return `start ${named(down)} first, or use --force`;
-  return `let ${named(missing)} catch up first, or use --force`;
+  if (down.length > 0) return `start ${named(down)} first`;
+  return `let ${named(missing)} catch up first`;
 }
 
 /** Formats servers as `server 2 at HOST:PORT`. */

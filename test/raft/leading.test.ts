@@ -165,7 +165,7 @@ t.test('writes need space on the leader and on a quorum', async (t) => {
 
 const removal: Change = { kind: 'remove', id: id(3) };
 const tooFew = (counted: string, advice: string) =>
-  `noMajorityLeft: only ${counted} are needed; ${advice} first, or use --force`;
+  `noMajorityLeft: only ${counted} are needed; ${advice} first`;
 
 t.test('only a change that takes a vote waits for the remaining voters', async (t) => {
   const waits = (change: Change) =>
