@@ -459,6 +459,23 @@ t.test(
       },
     );
 
+    await t.test('a page of the list starts at its top, and an emptied one is left', async (t) => {
+      const names = Array.from({ length: 51 }, (_, i) => `n137_${10 + i}`);
+      await Promise.all(names.map((name) => ask(`/v1/namespaces/${name}/create`, 'POST')));
+      const short = { viewport: { width: 1000, height: 200 } };
+      const page = await open(t, 'databases?sort=name', leader.address, short);
+      await page.getByLabel('Search by name').fill('137 ');
+      await page.getByRole('heading', { name: 'Databases 51' }).waitFor();
+      await click(page, 'Next');
+      await page.getByRole('link', { name: 'n137_60' }).waitFor();
+      t.equal(await page.evaluate('scrollY'), 0);
+      await ask('/v1/namespaces/n137_10', 'DELETE');
+      await page.getByRole('heading', { name: 'Databases 50' }).waitFor();
+      t.equal(await page.getByText('Page 2 of 2').count(), 1);
+      await ask('/v1/namespaces/n137_60', 'DELETE');
+      await page.getByRole('link', { name: 'n137_59' }).waitFor();
+    });
+
     await t.test(
       'after the leader hangs, each overview gives one account',
       nightlyOnly,

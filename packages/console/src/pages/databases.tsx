@@ -1,4 +1,4 @@
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type {
   DatabaseUsage,
   UsagePage,
@@ -41,12 +41,19 @@ function DatabaseList({ live: { status }, parameters, viewer }: PageProps) {
   const view = { search: parameters.get('search') ?? '', sort: parameters.get('sort') ?? 'size' };
   const change = (part: Partial<typeof view>): void =>
     setParameters(new URLSearchParams({ ...view, ...part }));
-  const setCursors = (all: readonly string[]): void =>
+  const setCursors = (all: readonly string[]): void => {
     setParameters(
       new URLSearchParams([...Object.entries(view), ...all.map((one) => ['after', one])]),
     );
+    scrollTo({ top: 0 });
+  };
   const cursor = cursors.at(-1);
-  const query = new URLSearchParams({ ...view, limit: `${pageSize}`, ...(cursor && { cursor }) });
+  const query = new URLSearchParams({
+    sort: view.sort,
+    search: view.search.trim(),
+    limit: `${pageSize}`,
+    ...(cursor && { cursor }),
+  });
   const {
     isCurrent,
     problem,
@@ -56,6 +63,11 @@ function DatabaseList({ live: { status }, parameters, viewer }: PageProps) {
   const isAvailable = problem === undefined && status.leader !== undefined;
   const value = isCurrent || isAvailable ? last : undefined;
   const next = isCurrent ? value?.next : undefined;
+  const isPastEnd = isCurrent && cursor !== undefined && value?.databases.length === 0;
+  useEffect(() => {
+    if (isPastEnd) setCursors(cursors.slice(0, -1));
+  }, [isPastEnd, cursor]);
+  const page = cursors.length + 1;
   const sorting = (sort: NonNullable<UsageQuery['sort']>) => ({
     isActive: view.sort === sort,
     ascends: sort === 'name',
@@ -139,7 +151,7 @@ function DatabaseList({ live: { status }, parameters, viewer }: PageProps) {
             >
               Next
             </button>
-            Page {cursors.length + 1} of {number(Math.ceil(value.total / pageSize))}
+            Page {page} of {number(pageCountOf(value, page, isCurrent))}
           </p>
         )}
         <p class="quiet">
@@ -150,6 +162,13 @@ function DatabaseList({ live: { status }, parameters, viewer }: PageProps) {
       <Leases status={status} />
     </>
   );
+}
+
+/** Pages follow cursors, so after drops the total alone can give fewer than the user has turned. */
+function pageCountOf({ next, total }: UsagePage, page: number, isCurrent: boolean): number {
+  const estimate = Math.ceil(total / pageSize);
+  if (!isCurrent) return Math.max(estimate, page);
+  return next === null ? page : Math.max(estimate, page + 1);
 }
 
 function nameCell({ access, name }: DatabaseUsage) {
