@@ -7,9 +7,11 @@ import t, { type Test } from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { browserProgram } from '../suites/interop/tools.ts';
 import { browserFor } from '../support/browser.ts';
+import { dqlited } from '../support/command-line.ts';
 import { nightlyOnly, sampleOf } from '../support/settings.ts';
-import { TestCluster } from '../support/test-cluster.ts';
+import { type Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
+import { cells, click, goTo, type } from './console-page.ts';
 
 t.setTimeout(600_000);
 
@@ -47,9 +49,6 @@ async function open(
   await page.goto(`http://${address}/`);
   return page;
 }
-
-const goTo = (page: Page, name: string): Promise<unknown> =>
-  page.evaluate(`location.hash = '#/${name}'`);
 
 t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) => {
   const extension = join(import.meta.dirname, '../../examples/unicode/unicode.mjs');
@@ -124,12 +123,11 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
     await page.keyboard.type('ers');
     await page.keyboard.press('Escape');
     await page.keyboard.press('Control+Enter');
-    const cells = page.locator('.result td');
-    await cells.first().waitFor();
-    t.same(await cells.allTextContents(), ['30.0', '4.0', '100.0']);
+    await page.locator('.result td').first().waitFor();
+    t.same(await cells(page), ['30.0', '4.0', '100.0']);
     await page.getByRole('button', { name: 'total' }).press('Enter');
     await until(
-      async () => (await cells.allTextContents()).join() === '4.0,30.0,100.0',
+      async () => (await cells(page)).join() === '4.0,30.0,100.0',
       () => 'the rows are sorted',
     );
     const download = page.waitForEvent('download');
@@ -183,6 +181,98 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
     );
     await goTo(page, '');
     await page.getByText("Open the leader's console").waitFor();
+  });
+
+  await t.test('the leader changes during scripts, and then the quorum is lost', async (t) => {
+    const first = await cluster.leader();
+    const [second, own] = cluster.nodes.filter((node) => node !== first);
+    const page = await browser.newPage();
+    page.setDefaultTimeout(90_000);
+    page.on('pageerror', (error) => t.fail(error.message));
+    await database.exec('CREATE TABLE steps (v)');
+    const stored = () => database.query('SELECT group_concat(v) FROM steps').value();
+    const start = async (script: string[]) => {
+      await type(page, script.join(';\n'));
+      await click(page, 'Run');
+    };
+    /** Waits until a server has a statement with this text, and returns its connection's id. */
+    const received = async (node: Node, text: string) => {
+      const find = async () =>
+        (await cluster.status(node)).statements.find(({ sql }) => sql?.includes(text))?.id;
+      await until(
+        async () => (await find()) !== undefined,
+        () => `${node.address} has received ${text}`,
+      );
+      return String(await find());
+    };
+    const said = () => page.getByText(/^Line \d+:/).allInnerTexts();
+    await page.goto(`http://${own.address}/#/sql/shop`);
+
+    const holder = await database.reserve();
+    t.teardown(() => holder.release());
+    await holder.exec('BEGIN IMMEDIATE');
+    const inserts = ["INSERT INTO steps VALUES ('a')", "INSERT INTO steps VALUES ('b')"];
+    await start(['PRAGMA busy_timeout = 90000', ...inserts, 'PRAGMA busy_timeout']);
+    await received(first, "'a'");
+    const transfer = await dqlited(['cluster', 'transfer', second.address, '-s', first.address]);
+    t.match(transfer, { code: 0 });
+    await page.getByText('Line 3:').waitFor();
+    t.strictSame(
+      await said(),
+      [2, 3].map((line) => `Line ${line}: 1 row changed. Committed.`),
+    );
+    t.strictSame(
+      await cells(page),
+      ['90000', '90000'],
+      'a transfer keeps the connection as it was',
+    );
+    t.equal(await stored(), 'a,b');
+
+    const endless = 'SELECT count(*) FROM generate_series(1, 1e18)';
+    const insert = (value: string) => `INSERT INTO steps VALUES (${value})`;
+    const script = [insert("'c'"), 'BEGIN', insert("'d'"), insert(`(${endless})`), 'COMMIT'];
+    await start(script);
+    await received(second, endless);
+    await cluster.kill([second]);
+    // The console's server repeats the open transaction on the next leader.
+    const third = await cluster.leader();
+    await dqlited(['kill', await received(third, endless), '-s', third.address]);
+    t.match(
+      await page.getByRole('alert').innerText(),
+      /^Statement 4 of 5.*interrupted.*was rolled back/,
+    );
+    t.strictSame(await said(), [
+      'Line 1: 1 row changed. Committed.',
+      'Line 2: Began a transaction.',
+      'Line 3: 1 row changed. Rolled back.',
+    ]);
+    t.equal(await stored(), 'a,b,c');
+
+    await goTo(page, 'members');
+    await page
+      .getByRole('row', { name: new RegExp(`^${first.id} `) })
+      .getByText('Remove')
+      .click();
+    await click(page, 'Remove server');
+    const refusal = await page.getByRole('dialog').getByRole('alert').innerText();
+    t.match(refusal, new RegExp(`start server ${second.id} at ${second.address} first$`));
+    await click(page, 'Cancel');
+
+    await goTo(page, 'databases/shop');
+    await page.getByRole('row', { name: /^steps 3 / }).waitFor();
+    await cluster.kill([first]);
+    await page.getByRole('alert').getByText('No leader.').waitFor();
+    const other = await browser.newPage();
+    other.setDefaultTimeout(90_000);
+    await other.goto(page.url());
+    await other.getByRole('alert').getByText('No leader.').waitFor();
+    await cluster.start(first);
+    await database.exec(insert("'e'"));
+    for (const one of [page, other]) {
+      await one.getByRole('row', { name: /^steps 4 / }).waitFor();
+      await one.getByRole('row', { name: /^max-size unlimited/ }).waitFor();
+      t.strictSame(await one.getByRole('alert').allInnerTexts(), []);
+    }
   });
 });
 

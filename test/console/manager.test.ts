@@ -12,7 +12,7 @@ import { temporaryDirectory } from '../support/daemon.ts';
 import { nightlyOnly } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
-import { run } from './console-page.ts';
+import { cells, run } from './console-page.ts';
 
 t.setTimeout(600_000);
 
@@ -26,7 +26,8 @@ t.test(
     await dqlited(['cert', 'issue', '--dir', certs, 'admin']);
     const hash = hashPassword('let me manage', { cost: 5, blockSize: 8, parallelism: 1 });
     const ann = `ann: { "acme-*": manage, prices: read, password: "${hash}" }`;
-    writeFileSync(access, `server: server\nadmin: admin\n${ann}\n`);
+    const bob = `bob: { prices: read, password: "${hash}" }`;
+    writeFileSync(access, `server: server\nadmin: admin\n${ann}\n${bob}\n`);
     const flags = ['--tls-dir', join(certs, '127.0.0.1'), '--access', access];
     flags.push('--usage-interval', '100ms');
     const cluster = await TestCluster.empty(t, flags);
@@ -144,6 +145,43 @@ t.test(
       for (const name of ['prices', 'rival'])
         t.equal(await statusOf('DELETE', `/v1/namespaces/${name}`), 403);
       t.equal(await statusOf('POST', `/api/peers/${leader.address}/sessions/1/kill`), 403);
+    });
+
+    await t.test('a read-only user reads, cannot write, and gets no forbidden panel', async (t) => {
+      const reader = await browser.newPage({
+        ignoreHTTPSErrors: true,
+        httpCredentials: { username: 'bob', password: 'let me manage' },
+      });
+      t.teardown(() => reader.close());
+      reader.setDefaultTimeout(90_000);
+      const refused: string[] = [];
+      reader.on('response', (one) => void (one.status() === 403 && refused.push(one.url())));
+      const visit = async (path: string, shown: string | RegExp) => {
+        await reader.goto(`https://${follower.address}/#/${path}`);
+        await reader.locator('main').getByText(shown).first().waitFor();
+        return reader.locator('main h2').allInnerTexts();
+      };
+      t.notMatch(String(await visit('', 'Uptime')), 'Recent events');
+      t.strictSame(await visit('server', 'Its data is in'), []);
+      await visit('members', 'You do not have permission');
+      await visit('activity', 'No running statements');
+      await visit('databases', 'prices');
+      t.strictSame(await reader.locator('main td a').allInnerTexts(), ['prices']);
+      await visit('databases/prices', 'max-size');
+      await visit('databases/prices/t', /^Live$/);
+      await reader.getByText('You have read-only access.').waitFor();
+      await reader.getByRole('button', { name: 'View row 1' }).click();
+      await reader.getByRole('dialog').waitFor();
+      t.strictSame(await reader.locator('dialog button').allInnerTexts(), ['Close']);
+      t.strictSame(refused, []);
+      await visit('sql/prices', 'Ctrl+Enter');
+      await run(
+        reader,
+        'SELECT hex(v) FROM t; DELETE FROM t',
+        /Statement 2 of 2.*bob may only read/,
+      );
+      t.strictSame(await cells(reader), ['00']);
+      t.match((await asAdmin('sql', 'prices', 'SELECT 100 + count(*) FROM t')).out, '101');
     });
 
     await t.test(

@@ -14,7 +14,7 @@ import { temporaryDirectory } from '../support/daemon.ts';
 import { isNightly, nightlyOnly } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
-import { click, downloadedFile, editor, goTo, run, type } from './console-page.ts';
+import { cells, click, downloadedFile, editor, goTo, run, type } from './console-page.ts';
 
 t.setTimeout(900_000);
 
@@ -64,19 +64,145 @@ t.test('what the console reports', { skip: browserProgram().missing ?? false }, 
     nightlyOnly,
     async (t) => {
       const offers = page.locator('.cm-completionLabel');
-      const text = async () => (await editor(page).innerText()).replace(/ *\n\s*/g, '\n');
-      await editor(page).pressSequentially('SELECT in');
+      const text = () => editor(page).innerText();
+      await editor(page).pressSequentially('SELECT ind');
       await offers.getByText('INDEX', { exact: true }).waitFor();
       t.strictSame(
-        (await offers.allInnerTexts()).filter((word) => /^(INOUT|INPUT|INDICATOR)$/.test(word)),
+        (await offers.allInnerTexts()).filter((word) => word === 'INDICATOR'),
         [],
       );
       await page.keyboard.type('\n(\n1\n) FR');
       await offers.getByText('FROM', { exact: true }).waitFor();
       await page.keyboard.press('Tab');
-      t.equal(await text(), 'SELECT in\n(\n1\n) FROM');
+      t.equal(await text(), 'SELECT ind\n(\n1\n) FROM');
     },
   );
+
+  await t.test('Enter adds a line break and nothing else', async (t) => {
+    await type(page, "  INSERT INTO items VALUES (2, 'a  b");
+    for (const key of ['ArrowLeft', 'ArrowLeft', 'Enter', 'End', 'Shift+Enter'])
+      await page.keyboard.press(key);
+    await page.keyboard.type("c')");
+    await click(page, 'Run');
+    await page.getByText('1 row changed. Committed.').waitFor();
+    t.equal(await stored(), 'old,a \n b\nc');
+  });
+
+  await t.test('no list of completions opens on a finished word', async (t) => {
+    await database.exec('CREATE TABLE tab (id, name, desc_text)');
+    t.teardown(() => database.exec('DROP TABLE tab'));
+    const typing = await browser.newPage();
+    t.teardown(() => typing.close());
+    typing.setDefaultTimeout(90_000);
+    await typing.clock.install();
+    await typing.goto(`http://${follower.address}/#/sql/shop`);
+    const offersFor = async (word: string) => {
+      await type(typing, 'SELECT id, ');
+      for (const letter of word) {
+        await typing.keyboard.type(letter);
+        // The list opens after a delay.
+        await typing.clock.runFor(300);
+      }
+      return typing.locator('.cm-completionLabel').allInnerTexts();
+    };
+    await until(
+      async () => (await offersFor('ta')).includes('tab'),
+      () => 'the editor knows the tables',
+    );
+    for (const word of ['name', 'tab', 'AS', 'tab.id', 'größe'])
+      t.strictSame(await offersFor(word), [], word);
+    t.strictSame(await offersFor('tab.desc_'), ['desc_text'], 'but it opens again after one');
+    await offersFor('name');
+    for (const key of ['ArrowDown', 'End', 'Enter']) await typing.keyboard.press(key);
+    t.strictSame(await typing.locator('.cm-line').allTextContents(), ['SELECT id, name', '']);
+  });
+
+  await t.test('the page tells what triggers changed, and why there is no plan', async (t) => {
+    await database.exec(`CREATE VIEW twice AS SELECT v FROM items; CREATE TABLE source (v);
+      CREATE TRIGGER doubled INSTEAD OF INSERT ON twice BEGIN
+        INSERT INTO items (v) VALUES (new.v), (new.v);
+      END;
+      CREATE TRIGGER copied AFTER INSERT ON source BEGIN INSERT INTO twice VALUES (new.v); END`);
+    await run(
+      page,
+      "INSERT INTO twice VALUES ('a')",
+      '2 rows changed indirectly, such as by triggers.',
+    );
+    await run(page, "INSERT INTO source VALUES ('b')", '1 row changed, and 2 more indirectly.');
+    await database.exec('DROP TABLE source; DROP VIEW twice');
+    await type(page, 'DELETE FROM items; INSERT INTO items VALUES (9, 9)');
+    await click(page, 'Explain');
+    await page.getByText(/^Line 1: .*delete all rows at once.*was not run/).waitFor();
+    await page.getByText(/^Line 1: .*searches no table/).waitFor();
+    t.equal(await page.locator('.result').count(), 0);
+    t.equal(await stored(), 'old,a,a,b,b');
+  });
+
+  await t.test("a long script's results come in pages", async (t) => {
+    const count = isNightly ? 20_000 : 1000;
+    const updates = 'UPDATE items SET v = v + 1;\n'.repeat(count - 3);
+    await run(page, `BEGIN;\n${updates}COMMIT;\nSELECT v FROM items`, 'Began a transaction.');
+    t.equal(await page.getByText(/^Line \d+:/).count(), 100);
+    await click(page, 'Last');
+    await page.getByText(`Line ${count - 1}: Committed the transaction.`).waitFor();
+    t.strictSame(await cells(page), [String(count - 3)]);
+    await type(page, 'SELECT 1');
+  });
+
+  await t.test("a double click on a dialog's button only closes the dialog", async (t) => {
+    await database.exec(`INSERT INTO items SELECT value, printf('%.*c', 150, 'x') FROM generate_series(2, 50);
+      ALTER TABLE items ADD w AS (v); ALTER TABLE items ADD x AS (v)`);
+    t.teardown(() => database.exec('ALTER TABLE items DROP w; ALTER TABLE items DROP x'));
+    await goTo(page, 'databases/shop/items');
+    await click(page, 'Schema');
+    for (const steps of [['Cancel'], ['Delete', 'Delete row']]) {
+      await click(page, 'Edit row 1');
+      for (const step of steps) await click(page, step);
+      await page.locator('dialog').first().waitFor({ state: 'detached' });
+      t.equal(await page.locator('.cell:hover').count(), 1, 'a row is under the pointer');
+      await page.evaluate(
+        "window.reads = 0; window.realFetch ??= fetch; fetch = (path, init) => (reads += path.endsWith('/pipeline'), realFetch(path, init)); 0",
+      );
+      await page.mouse.down({ clickCount: 2 });
+      await page.mouse.up({ clickCount: 2 });
+      t.equal(await page.evaluate('reads'), 0, 'and it is not opened');
+    }
+    await page.locator('.cell').first().dblclick();
+    await click(page, 'Cancel');
+    t.equal(await database.query('SELECT count(*) FROM items').value(), 49);
+  });
+
+  await t.test('spaces around a value are ignored, and a correction ends its error', async (t) => {
+    t.teardown(() => set('max-size', 'default'));
+    await database.exec("INSERT INTO items VALUES (137, 'sought')");
+    await goTo(page, 'databases/shop/items');
+    await page.getByLabel('Search all columns').fill('137 ');
+    await page.getByText('1–1 of 1').waitFor();
+    await goTo(page, 'databases/shop');
+    await page.getByTitle('Change max-size').click();
+    await dialog.getByLabel('Value').fill('huge');
+    await click(page, 'Save');
+    await alert('max-size is unlimited or');
+    await dialog.getByLabel('Value').fill(' 1.5GB ');
+    await dialog.getByRole('alert').waitFor({ state: 'detached' });
+    await click(page, 'Save');
+    await page.getByText(/ % of 1.5 GB/).waitFor();
+  });
+
+  await t.test('a filter still names its database or column after a drop', async (t) => {
+    await ask('/brief', 'POST', 'CREATE TABLE t (kept, lost)');
+    await goTo(page, 'databases/brief/t?where=lost&is=%3D&value=1');
+    await page.getByText('No matching rows.').waitFor();
+    await ask('/brief', 'POST', 'ALTER TABLE t DROP lost');
+    await alert('t has no column lost.');
+    t.equal(await page.getByLabel('Column', { exact: true }).inputValue(), 'lost');
+    await goTo(page, 'activity');
+    const filter = page.getByRole('combobox', { name: 'Database' });
+    await filter.selectOption('brief');
+    await ask('/v1/namespaces/brief', 'DELETE');
+    await filter.getByText('brief (dropped)').waitFor({ state: 'attached' });
+    t.equal(await filter.inputValue(), 'brief');
+  });
 
   await t.test(
     'a text that is too large to store replaces the selection',

@@ -2,16 +2,26 @@
 
 import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
+import { Databases } from '../../src/admin/databases.ts';
+import { LeaderAccess } from '../../src/admin/leader-access.ts';
+import { dialWithNode } from '../../src/wire/socket.ts';
 import { shopRows, shopSchema } from '../statistics/explain/shop.ts';
 import { browserProgram } from '../suites/interop/tools.ts';
 import { browserFor } from '../support/browser.ts';
 import { nightlyOnly } from '../support/settings.ts';
+import { suspend } from '../support/suspend.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 
 t.setTimeout(600_000);
 
 t.test('statements in the console', { skip: browserProgram().missing ?? false }, async (t) => {
-  const cluster = await TestCluster.of(t, 3, ['--explain-timeout', '5m']);
+  // With this latency, the leader keeps leading while its followers are suspended.
+  const cluster = await TestCluster.of(t, 3, [
+    '--explain-timeout',
+    '5m',
+    '--network-latency',
+    '4s',
+  ]);
   const leader = await cluster.leader();
   const [follower = leader, other = leader] = cluster.nodes.filter((node) => node !== leader);
   const database = await connect({ servers: cluster.addresses, database: 'shop' });
@@ -108,6 +118,38 @@ t.test('statements in the console', { skip: browserProgram().missing ?? false },
       }
     },
   );
+
+  await t.test('Activity shows that an import blocks a write', async (t) => {
+    const { address } = leader;
+    const send = (method: string, path: string, body?: BodyInit) =>
+      fetch(`http://${address}${path}`, { method, body });
+    await send('POST', '/app', 'CREATE TABLE t (v)');
+    const file = Buffer.from(await (await send('GET', '/v1/namespaces/app/file')).arrayBuffer());
+    const watcher = await browser.newPage();
+    t.teardown(() => watcher.close());
+    watcher.setDefaultTimeout(90_000);
+    await watcher.goto(`http://${address}/#/activity`);
+    const rows = watcher.getByRole('region', { name: 'Sessions' }).getByRole('row');
+    const importing = rows.filter({ hasText: 'import of a file' });
+    async function* pages() {
+      yield file.subarray(0, 4096);
+      await importing.waitFor();
+      for (const node of [follower, other]) suspend(node.process.processId);
+      yield file.subarray(4096);
+    }
+    const access = new LeaderAccess([address], dialWithNode, AbortSignal.timeout(120_000), 60_000);
+    const content = { pageCount: file.length / 4096, pages };
+    const imported = new Databases(access).load('app', content, 'anything');
+    await importing.getByText('waiting for the commit').waitFor();
+    const written = send('POST', '/app', 'INSERT INTO t VALUES (1)');
+    const id = await importing.getByRole('cell').first().innerText();
+    const writing = rows.filter({ hasText: 'INSERT INTO t' });
+    await writing.getByText(`blocked by the import of connection ${id}`).waitFor();
+    await importing.getByText('blocks 1 connection').waitFor();
+    for (const node of [follower, other]) process.kill(node.process.processId, 'SIGCONT');
+    await imported;
+    t.equal((await written).status, 200);
+  });
 
   await t.test('it says which member did not respond', nightlyOnly, async () => {
     await other.process.kill();

@@ -91,11 +91,14 @@ export function outcomeOf(statements: readonly PlacedStatement[], report: Report
   };
 }
 
-/** SQLite's count leaves out the work of triggers, which is all that a write to a view does. */
+/**
+ * A statement's own count leaves out what foreign keys, virtual tables and triggers have changed,
+ * which is everything in a write to a view.
+ */
 function changesOf({ affected_row_count: own }: Result, total = own): string {
   if (total <= own) return `${counted(own, 'row')} changed.`;
-  if (own === 0) return `${counted(total, 'row')} changed by triggers.`;
-  return `${counted(own, 'row')} changed, and ${number(total - own)} more as a side effect.`;
+  if (own === 0) return `${counted(total, 'row')} changed indirectly, such as by triggers.`;
+  return `${counted(own, 'row')} changed, and ${number(total - own)} more indirectly.`;
 }
 
 function emptyPlanOf(sql: string, { rows }: Result): string | undefined {
