@@ -200,7 +200,8 @@ t.test('what the console reports', { skip: browserProgram().missing ?? false }, 
     const filter = page.getByRole('combobox', { name: 'Database' });
     await filter.selectOption('brief');
     await ask('/v1/namespaces/brief', 'DELETE');
-    await filter.getByText('brief (dropped)').waitFor({ state: 'attached' });
+    await ask('/v1/namespaces/later/create', 'POST');
+    await filter.getByText('later').waitFor({ state: 'attached' });
     t.equal(await filter.inputValue(), 'brief');
   });
 

@@ -4,7 +4,6 @@ import { type StatementReport, type StatementRow, sendCommand } from '../api.ts'
 import { Bottlenecks } from '../components/bottlenecks.tsx';
 import { Confirm } from '../components/confirm.tsx';
 import { Notice } from '../components/notice.tsx';
-import { Options } from '../components/options.tsx';
 import { type Column, Table } from '../components/table.tsx';
 import { number } from '../format.ts';
 import { type Live, usePolled } from '../live.ts';
@@ -66,7 +65,11 @@ export function Statements({ bottlenecks, status }: Pick<Live, 'bottlenecks' | '
             onChange={(event) => setDatabase(event.currentTarget.value)}
           >
             <option value="">All databases</option>
-            <Options names={databases} chosen={filter.database} />
+            {databases.map((name) => (
+              <option key={name} value={name}>
+                {name}
+              </option>
+            ))}
           </select>
           <button type="button" onClick={() => setResetting(true)}>
             Reset

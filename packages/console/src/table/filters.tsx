@@ -1,4 +1,3 @@
-import { Options } from '../components/options.tsx';
 import type { Column } from './description.ts';
 import { type Filter, needsText, operators } from './view.ts';
 
@@ -10,6 +9,7 @@ interface FiltersProps {
 
 /** Edits the filters, all of which a row must match. */
 export function Filters({ columns, filters, change }: FiltersProps) {
+  // A filter's column may have been dropped. Its list keeps the name, or it would be blank.
   const names = columns.map(({ name }) => name);
   return (
     <>
@@ -23,7 +23,11 @@ export function Filters({ columns, filters, change }: FiltersProps) {
               value={filter.column}
               onChange={({ currentTarget }) => set({ column: currentTarget.value })}
             >
-              <Options names={names} chosen={filter.column} />
+              {[...new Set([...names, filter.column])].map((name) => (
+                <option key={name} value={name}>
+                  {name}
+                </option>
+              ))}
             </select>
             <select
               aria-label="Condition"
