@@ -178,7 +178,7 @@ t.test('rows that violate a type or NOT NULL are imported, with a repair that wo
     `CREATE TABLE "a.b" (id INTEGER PRIMARY KEY, zip integer, name text /* n */, kind text /* k */);
     CREATE INDEX by_zip ON "a.b" (zip); CREATE TABLE s (n text /* s */) STRICT; INSERT INTO s VALUES ('7');
     INSERT INTO "a.b" SELECT value, 10000 + value, nullif(value % 2, 0), NULL FROM generate_series(1, 200);
-    CREATE TABLE z (v, w); INSERT INTO z VALUES (1, 2); CREATE INDEX last ON z (v)`,
+    CREATE INDEX last ON "a.b" (id) WHERE id < 200`,
   );
   redefine(path, 'zip integer', 'zip text');
   redefine(path, '/* n */', 'NOT NULL');
@@ -199,7 +199,7 @@ t.test('rows that violate a type or NOT NULL are imported, with a repair that wo
   t.match(await contentOf('altered'), ",'10002','none','plain')");
 
   // Hundreds of violations come before this finding.
-  redefine(path, 'z (v)', 'z (w)');
+  redefine(path, 'id < 200', 'id < 201');
   t.match(await findDamage(path), /missing from index last/);
   t.match(await load('altered', path), { code: 1, err: /is damaged .* REINDEX/ });
 });
