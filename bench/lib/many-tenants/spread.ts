@@ -4,6 +4,7 @@ import { compare, forEach, type Side, type Site, startSite } from './site.ts';
 const tables = 40;
 const usualLoad = { callsAtOnce: 8, perRound: 2000, countsClient: true };
 const fullLoad = { callsAtOnce: 64, perRound: 10_000, countsClient: false };
+const warmUpRounds = 15;
 const statements = {
   read: 'SELECT * FROM t7 WHERE id = ?',
   write: 'UPDATE t7 SET count = count + 1 WHERE id = ?',
@@ -57,8 +58,11 @@ export async function compareFullLoad(
     for (const count of [1, ...counts]) {
       for (const kind of ['read', 'write'] as const) {
         const title = `a ${kind} to one of ${count} tenants, beside the earlier build`;
-        const side = (site: Site): Side => requests(site, kind, count, fullLoad);
-        await compare(title, side(now), side(before), rounds);
+        const own = requests(now, kind, count, fullLoad);
+        const earlier = requests(before, kind, count, fullLoad);
+        // The earlier build is also the control, and would otherwise be further into its warm-up.
+        for (let round = 0; round < warmUpRounds; round++) await Promise.all([own(), earlier()]);
+        await compare(title, own, earlier, rounds);
       }
     }
   } finally {
