@@ -71,10 +71,11 @@ export class Revisions implements CommitSubscriber {
   }
 
   committed({ database, index, version }: Commit): void {
-    const marks = this.#marks.get(database) ?? [];
-    marks.push({ index, version: version.number });
-    if (marks.length === 1) this.#marks.set(database, marks);
-    else if (marks.length >= maxMarks) this.#marks.set(database, thinned(marks, index));
+    const mark = { index, version: version.number };
+    const marks = this.#marks.get(database);
+    // A literal has no spare capacity, whereas the first `push` reserves 17 elements.
+    if (marks === undefined) this.#marks.set(database, [mark]);
+    else if (marks.push(mark) >= maxMarks) this.#marks.set(database, thinned(marks, index));
   }
 
   termEnded(last: EntryName): void {
