@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts';
-import { nextTurn } from '../../base/next-turn.ts';
+import { nextTurn, TurnQuota } from '../../base/next-turn.ts';
 import type { NewLocations } from '../../vfs/checkpoint/checkpoint-port.ts';
 import { tablePages } from './format.ts';
 import { blocksOf, type Generation, pagesOf, type Table } from './generation.ts';
@@ -10,6 +10,8 @@ import { locationArray } from './location-array.ts';
  * millisecond.
  */
 export const tablesPerTurn = 64;
+/** The same for databases that are only glanced at. */
+const databasesPerTurn = 2048;
 
 /**
  * Compares two checkpoints in the same file. Returns the pages that are stored in a different block
@@ -25,7 +27,9 @@ export async function changedLocations(
   const replaced: number[] = [];
   let compared = 0;
   const isTurnOver = (): boolean => ++compared % tablesPerTurn === 0;
+  const glances = new TurnQuota(clock, databasesPerTurn);
   for (const [name, { tables }] of after.databases) {
+    await glances.spend(1);
     const old = before?.databases.get(name)?.tables ?? [];
     const changed = Array.from(tables.keys()).filter((at) => tables[at] !== old[at]);
     // Count the changed pages first, to size the array exactly. Most page tables have only one
@@ -50,6 +54,7 @@ export async function changedLocations(
     if (length > 0) databases.push({ name, pages });
   }
   for (const [name, database] of before?.databases ?? []) {
+    await glances.spend(1);
     if (after.databases.has(name)) continue;
     for (const block of blocksOf(database)) replaced.push(block);
   }
