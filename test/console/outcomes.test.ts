@@ -189,13 +189,8 @@ t.test('what the console reports', { skip: browserProgram().missing ?? false }, 
     await page.getByText(/ % of 1.5 GB/).waitFor();
   });
 
-  await t.test('a filter still names its database or column after a drop', async (t) => {
-    await ask('/brief', 'POST', 'CREATE TABLE t (kept, lost)');
-    await goTo(page, 'databases/brief/t?where=lost&is=%3D&value=1');
-    await page.getByText('No matching rows.').waitFor();
-    await ask('/brief', 'POST', 'ALTER TABLE t DROP lost');
-    await alert('t has no column lost.');
-    t.equal(await page.getByLabel('Column', { exact: true }).inputValue(), 'lost');
+  await t.test('the filter of Statements still names its database after a drop', async (t) => {
+    await ask('/brief', 'POST', 'CREATE TABLE t (v)');
     await goTo(page, 'activity');
     const filter = page.getByRole('combobox', { name: 'Database' });
     await filter.selectOption('brief');

@@ -9,7 +9,6 @@ interface FiltersProps {
 
 /** Edits the filters, all of which a row must match. */
 export function Filters({ columns, filters, change }: FiltersProps) {
-  // A filter's column may have been dropped. Its list keeps the name, or it would be blank.
   const names = columns.map(({ name }) => name);
   return (
     <>
@@ -23,7 +22,7 @@ export function Filters({ columns, filters, change }: FiltersProps) {
               value={filter.column}
               onChange={({ currentTarget }) => set({ column: currentTarget.value })}
             >
-              {[...new Set([...names, filter.column])].map((name) => (
+              {names.map((name) => (
                 <option key={name} value={name}>
                   {name}
                 </option>
