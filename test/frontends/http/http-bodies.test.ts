@@ -2,12 +2,14 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import t from 'tap';
+import { finish } from '../../../src/base/finish.ts';
 import { seededRandom } from '../../../src/base/random.ts';
 import { statementsOf } from '../../../src/base/sql-statements.ts';
 import { parseJson } from '../../../src/frontends/http/body/json.ts';
 import {
   JsonParseError,
   JsonParser,
+  jsonLimits,
   NumberLiteral,
 } from '../../../src/frontends/http/body/json-parser.ts';
 import { Script } from '../../../src/frontends/http/body/script.ts';
@@ -58,6 +60,51 @@ t.test('the parser of JSON accepts and refuses what JSON.parse does', async (t) 
   }
   t.strictSame(wrong.slice(0, 5), [], `TEST_SEED=${seed}`);
   t.ok(accepted > rounds / 20 && accepted < rounds / 2, `${accepted} are JSON`);
+});
+
+t.test('runs give the same values, errors and memory as single tokens', (t) => {
+  const random = seededRandom(seed);
+  const oneOf = (all) => all[random.int(0, all.length - 1)];
+  const numbers = '0 -0 7 1.0 1.5 1e2 1E-2 1e999 0.30000000000000004 0.99999999999999999999';
+  const leaves = [
+    ...`${numbers} 9007199254740991 -9007199254740993 null true false`.split(' '),
+    ...['', 'ü😀', ':1.0,', '\\', '"]}', '\ud800'].map((text) => JSON.stringify(text)),
+  ];
+  const keys = ['"a"', '"a"', '"b"', '"1"', '"__proto__"', '"\\u005f_proto__"'];
+  const list = (item) => Array.from({ length: random.int(0, 5) }, item).join(oneOf([',', ' ,\n']));
+  const any = (depth) =>
+    oneOf([
+      () => oneOf(leaves),
+      () => `[${list(() => (depth > 0 ? any(depth - 1) : oneOf(leaves)))}]`,
+      () => `{${list(() => `${oneOf(keys)}: ${depth > 0 ? any(depth - 1) : oneOf(leaves)}`)}}`,
+    ])();
+  const outcome = (bytes, maxRunBytes) => {
+    let taken = 0;
+    try {
+      const value = finish(new JsonParser(bytes, (more) => (taken += more), maxRunBytes).parse());
+      // Only the text shows the order of the members.
+      return { value, taken, text: JSON.stringify(value) };
+    } catch (error) {
+      return { message: error.message, offset: error.offset };
+    }
+  };
+  const nested = (depth) => `[0,${'['.repeat(depth - 1)}${']'.repeat(depth - 1)}]`;
+  const texts = [
+    ...[0, 1].map((more) => nested(jsonLimits.depth + more)),
+    ...[0, 1].map((more) => `[0.${'1'.repeat(jsonLimits.digits - 2 + more)}]`),
+    ...['', '1,2', '1,', '[1,]', '[1}', '[1', '1]', '[1],[2]'],
+    `[${Array.from({ length: 2000 }, () => any(2))}]`,
+  ];
+  for (let round = 0; round < rounds; round++)
+    texts.push(round % 2 === 0 ? any(3) : String(mutated(random, `[${any(2)}]`)));
+  const wrong = texts.filter((text) => {
+    const bytes = Buffer.from(text);
+    const expected = outcome(bytes, 0);
+    const sizes = [random.int(1, 60), undefined];
+    return sizes.some((size) => !isDeepStrictEqual(outcome(bytes, size), expected));
+  });
+  t.strictSame(wrong.slice(0, 5), [], `TEST_SEED=${seed}`);
+  t.end();
 });
 
 t.test('long strings, scripts and blobs are read right wherever their pieces end', async (t) => {

@@ -38,6 +38,8 @@ const quote = codeOf('"');
 const backslash = codeOf('\\');
 const comma = codeOf(',');
 const colon = codeOf(':');
+const zero = codeOf('0');
+const nine = codeOf('9');
 const lowerU = codeOf('u');
 const openArray = codeOf('[');
 const closeArray = codeOf(']');
@@ -65,6 +67,15 @@ const pieceBytes = 8 * 1024;
 /** The approximate memory overhead of one value, excluding its characters. */
 const valueBytes = 32;
 
+/** The most that `JSON.parse` gets at once, which takes it about a millisecond. */
+const runBytes = 64 * 1024;
+/** The search for runs pauses once it has wasted this much more than the parser has advanced. */
+const maxWastedBytes = 3 * runBytes;
+/** The fixed cost of a search, which counts as wasted. */
+const searchBytes = 256;
+/** An integer with this many digits is always exact. */
+const safeDigits = 15;
+
 /** An array or object that has not been closed yet. */
 interface Open {
   readonly value: unknown[] | Record<string, unknown>;
@@ -76,11 +87,13 @@ interface Open {
 
 /**
  * Parses JSON like `JSON.parse`, except that it can yield, enforces limits, accounts for its memory
- * and preserves numbers exactly (see `NumberLiteral`).
+ * and preserves numbers exactly (see `NumberLiteral`). `JSON.parse` is several times faster, so it
+ * gets every *run*: a short body, or consecutive items of an array, to which none of that matters.
  */
 export class JsonParser {
   readonly #bytes: Buffer;
   readonly #takeMemory: (bytes: number) => void;
+  readonly #runBytes: number;
   readonly #open: Open[] = [];
   #at = 0;
   /**
@@ -94,9 +107,12 @@ export class JsonParser {
   #values = 0;
   #characters = 0;
   #result: unknown;
+  /** The offset at which the parser will have made up for the bytes that it searched in vain. */
+  #wastedUntil = 0;
 
   /** @param bytes valid UTF-8 */
-  constructor(bytes: Buffer, takeMemory: (bytes: number) => void) {
+  constructor(bytes: Buffer, takeMemory: (bytes: number) => void, maxRunBytes = runBytes) {
+    this.#runBytes = maxRunBytes;
     this.#bytes = bytes;
     this.#takeMemory = takeMemory;
   }
@@ -138,6 +154,7 @@ export class JsonParser {
   }
 
   #readItem(code: number | undefined, open: Open | undefined): void {
+    if (open?.closing !== closeObject && this.#readRun(open)) return;
     if (code === quote) {
       this.#at++;
       this.#readString('');
@@ -146,6 +163,25 @@ export class JsonParser {
     } else if (code === openArray) this.#begin([], closeArray);
     else if (code === openObject) this.#begin({}, closeObject);
     else this.#readWord();
+  }
+
+  /** Returns false if no valid run starts here. The caller then finds the reason, token by token. */
+  #readRun(open: Open | undefined): boolean {
+    const start = this.#at;
+    if (this.#wastedUntil - start > maxWastedBytes) return false;
+    const run = findRun(this.#bytes, start, this.#runBytes, jsonLimits.depth - this.#open.length);
+    const text = this.#bytes.toString('utf8', start, run.end);
+    const items = itemsOf(text);
+    const isValid = open === undefined ? items.length === 1 : items.length > 0;
+    if (isValid) {
+      for (const item of items) this.#add(item);
+      this.#values += run.values - items.length;
+      this.#characters += text.length - (run.end - start - run.stringBytes);
+      this.#at = run.end;
+    }
+    this.#wastedUntil =
+      Math.max(this.#wastedUntil, this.#at) + searchBytes + run.searchedUntil - this.#at;
+    return isValid;
   }
 
   #begin(value: Open['value'], closing: number): void {
@@ -194,19 +230,13 @@ export class JsonParser {
     let end = start;
     while (end - start <= jsonLimits.digits && !endsWord(this.#bytes[end])) end++;
     const text = this.#bytes.toString('latin1', start, end);
-    const form = numberForm.exec(text);
-    if (form === null && !words.has(text)) throw this.#mistake('a value is missing');
+    const value = wordOf(text);
+    if (value === undefined) throw this.#mistake('a value is missing');
     if (text.length > jsonLimits.digits) {
       throw this.#beyond(`has a number with more than ${jsonLimits.digits} digits`);
     }
     this.#at = end;
-    if (form === null) this.#add(words.get(text));
-    else {
-      const number = Number(text);
-      const isFloat = form[1] !== undefined || form[2] !== undefined;
-      const isPlain = isFloat ? !Number.isInteger(number) : Number.isSafeInteger(number);
-      this.#add(isPlain ? number : new NumberLiteral(text));
-    }
+    this.#add(value);
   }
 
   /** Adds a parsed value or key to the innermost open array or object. */
@@ -247,4 +277,59 @@ export class JsonParser {
   #beyond(what: string): JsonParseError {
     return new JsonParseError(`the JSON ${what}`, this.#at);
   }
+}
+
+/** Parses a number, `null`, `true` or `false`. Returns undefined for anything else. */
+function wordOf(text: string): unknown {
+  const form = numberForm.exec(text);
+  if (form === null) return words.get(text);
+  const number = Number(text);
+  const isFloat = form[1] !== undefined || form[2] !== undefined;
+  const isPlain = isFloat ? !Number.isInteger(number) : Number.isSafeInteger(number);
+  return isPlain ? number : new NumberLiteral(text);
+}
+
+/** Parses values that are separated by commas. Returns none if they are invalid. */
+function itemsOf(text: string): unknown[] {
+  try {
+    return JSON.parse(`[${text}]`);
+  } catch {
+    return [];
+  }
+}
+
+/**
+ * Finds the whole items within `maxBytes` that have no `NumberLiteral` and no more than `maxDepth`
+ * levels, and counts their values and the bytes of their strings. It does not check their syntax.
+ */
+function findRun(bytes: Buffer, start: number, maxBytes: number, maxDepth: number) {
+  const run = { end: start, values: 0, stringBytes: 0, searchedUntil: start };
+  const limit = Math.min(bytes.length, start + maxBytes);
+  let [at, depth, values, stringBytes] = [start, 0, 0, 0];
+  for (; at <= limit && depth >= 0 && depth <= maxDepth; at++) {
+    const code = at < bytes.length ? (bytes[at] as number) : closeArray;
+    const first = at;
+    if (code === quote) {
+      for (at++; at < limit && bytes[at] !== quote; at++) if (bytes[at] === backslash) at++;
+      stringBytes += at - first - 1;
+      values++;
+    } else if (code === colon) values--;
+    else if (code === comma || code === closeArray || code === closeObject) {
+      if (depth === 0) [run.end, run.values, run.stringBytes] = [at, values, stringBytes];
+      if (code !== comma) depth--;
+    } else if (code === openArray || code === openObject) {
+      depth++;
+      values++;
+    } else if (code > 0x20) {
+      let isInteger = true;
+      for (; at + 1 < limit && !endsWord(bytes[at + 1]); at++)
+        isInteger &&= (bytes[at + 1] as number) >= zero && (bytes[at + 1] as number) <= nine;
+      values++;
+      if (code > nine || (isInteger && at - first < safeDigits)) continue;
+      if (at - first >= jsonLimits.digits) break;
+      if (typeof wordOf(bytes.toString('latin1', first, at + 1)) !== 'number') break;
+    }
+  }
+  run.searchedUntil = at;
+  return run;
 }
