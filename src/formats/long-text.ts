@@ -84,10 +84,16 @@ function* bytePieces(bytes: Buffer, encoding: BufferEncoding): Generator<string>
   }
 }
 
+/** Combines short texts, because each piece passes through the generators of all enclosing texts. */
 function* chained(texts: readonly Text[], separator = ''): Generator<string> {
+  let held = '';
   for (const [i, text] of texts.entries()) {
-    if (i > 0) yield separator;
-    if (typeof text === 'string') yield text;
-    else yield* text;
+    const isShort = typeof text === 'string' && text.length < pieceLength;
+    held += (i > 0 ? separator : '') + (isShort ? text : '');
+    if (isShort && held.length < pieceLength) continue;
+    yield held;
+    held = '';
+    if (!isShort) yield* typeof text === 'string' ? [text] : text;
   }
+  yield held;
 }

@@ -1,3 +1,4 @@
+import type { RowBatch } from '../protocol/rows.ts';
 import type { Value } from '../protocol/values.ts';
 
 /** The output that a `RowPrinter` writes to. */
@@ -20,5 +21,7 @@ export interface RowPrinter {
   /** Prints nothing if `columns` is empty. */
   begin(columns: readonly string[]): Promise<void>;
   row(values: readonly Value[]): Promise<void>;
+  /** A faster way to call `row` for each row of a message. */
+  rows?(batch: RowBatch<unknown>): Promise<void>;
   end(): Promise<void>;
 }

@@ -10,8 +10,7 @@ import {
   valueTable,
   writeValue,
 } from './values.ts';
-import type { Reader, Writer } from './words.ts';
-import { wordBytes } from './words.ts';
+import { Reader, type Writer, wordBytes } from './words.ts';
 
 /** The type code of the ROWS response. */
 export const rowsType = 7;
@@ -45,6 +44,11 @@ export function setRowType(bytes: Buffer, headerAt: number, column: number, code
   bytes[at] = (bytes[at] ?? 0) | (column % 2 === 0 ? code : code << 4);
 }
 
+/** Returns a column's type code from a row header. */
+export function rowTypeOf(bytes: Buffer, headerAt: number, column: number): number {
+  return ((bytes[headerAt + (column >> 1)] as number) >> (4 * (column & 1))) & 15;
+}
+
 /** A column of a result. */
 export interface DescribedColumn {
   readonly name: string;
@@ -67,6 +71,34 @@ export const describedRowBatch: Kind<RowBatch<DescribedColumn>> = batchOf(
   'n × { text name; text declaredType }',
 );
 
+const describedColumns = listOf(describedColumn);
+
+/** A `describedRowBatch` whose values are decoded only on demand. */
+export class EncodedRows implements RowBatch<DescribedColumn> {
+  readonly columns: readonly DescribedColumn[];
+  /** The rows and the end marker. */
+  readonly bytes: Buffer;
+  /** The size of the whole message. */
+  readonly sizeBytes: number;
+  #rows: Value[][] | undefined;
+
+  constructor(body: Buffer) {
+    const from = new Reader(body);
+    this.columns = describedColumns.read(from, 0);
+    this.bytes = from.takeRest();
+    this.sizeBytes = body.length;
+  }
+
+  get rows(): RowBatch['rows'] {
+    this.#rows ??= readRows(new Reader(this.bytes), this.columns.length);
+    return this.#rows;
+  }
+
+  get done(): boolean {
+    return isDone(new Reader(this.bytes.subarray(-wordBytes)));
+  }
+}
+
 function batchOf<Column>(column: Kind<Column>, names: string): Kind<RowBatch<Column>> {
   const list = listOf(column);
   return {
@@ -79,14 +111,7 @@ function batchOf<Column>(column: Kind<Column>, names: string): Kind<RowBatch<Col
     },
     read(from) {
       const columns = list.read(from, 0);
-      const rows: Value[][] = [];
-      for (;;) {
-        const marker = takeMarker(from);
-        if (marker !== undefined) return { columns, rows, done: marker === rowsMarker.done };
-        // Reject rows without columns. They occupy no bytes, so this loop would never terminate.
-        if (columns.length === 0) throw new WireError('rows have no columns');
-        rows.push(readRow(from, columns.length));
-      }
+      return { columns, rows: readRows(from, columns.length), done: isDone(from) };
     },
     sample: (random) => {
       const columns = Array.from({ length: random.int(1, 20) }, () => column.sample(random, 0));
@@ -99,15 +124,22 @@ function batchOf<Column>(column: Kind<Column>, names: string): Kind<RowBatch<Col
 }
 
 /**
- * Consumes and returns the end marker. If a row comes next instead, consumes nothing and returns
- * undefined.
+ * Consumes the header of the next row, and returns its offset. If the end marker comes next instead,
+ * consumes nothing and returns undefined.
  */
-function takeMarker(from: Reader): bigint | undefined {
+export function takeRowHeader(from: Reader, columnCount: number): number | undefined {
   const at = from.take(wordBytes);
-  const word = from.bytes.readBigUInt64LE(at);
-  if (word === rowsMarker.done || word === rowsMarker.part) return word;
   from.untake(wordBytes);
-  return undefined;
+  // A marker starts with a byte that is no pair of type codes, so most rows need no BigInt.
+  const word = (from.bytes[at] as number) < 0xee ? undefined : from.bytes.readBigUInt64LE(at);
+  if (word === rowsMarker.done || word === rowsMarker.part) return undefined;
+  // Reject rows without columns. They occupy no bytes, so they would never end.
+  if (columnCount === 0) throw new WireError('rows have no columns');
+  return from.take(rowHeaderBytes(columnCount));
+}
+
+function isDone(from: Reader): boolean {
+  return from.bytes.readBigUInt64LE(from.take(wordBytes)) === rowsMarker.done;
 }
 
 function writeRow(to: Writer, columnCount: number, row: readonly Value[]): void {
@@ -121,14 +153,16 @@ function writeRow(to: Writer, columnCount: number, row: readonly Value[]): void 
   for (const value of row) writeValue(to, value);
 }
 
-function readRow(from: Reader, columnCount: number): Value[] {
-  const header = from.takeBytes(rowHeaderBytes(columnCount));
-  const row: Value[] = [];
-  for (let column = 0; column < columnCount; column++) {
-    const pair = header[column >> 1] ?? 0;
-    row.push(readValue(from, column % 2 === 0 ? pair & 15 : pair >> 4));
+function readRows(from: Reader, columnCount: number): Value[][] {
+  const rows: Value[][] = [];
+  for (;;) {
+    const headerAt = takeRowHeader(from, columnCount);
+    if (headerAt === undefined) return rows;
+    const row: Value[] = [];
+    for (let column = 0; column < columnCount; column++)
+      row.push(readValue(from, rowTypeOf(from.bytes, headerAt, column)));
+    rows.push(row);
   }
-  return row;
 }
 
 function sampleRow(random: Random, columnCount: number): Value[] {

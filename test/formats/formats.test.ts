@@ -1,9 +1,16 @@
 import { execFileSync } from 'node:child_process';
 import stringWidth from 'string-width';
 import t from 'tap';
+import { seededRandom } from '../../src/base/random.ts';
+import { bareValues, JsonRows } from '../../src/formats/json-rows.ts';
 import { pieceLength } from '../../src/formats/long-text.ts';
 import { rowFormats, rowPrinter } from '../../src/formats/row-printers.ts';
 import { simpleWidth } from '../../src/formats/text-width.ts';
+import { resultRows } from '../../src/frontends/http/libsql/result.ts';
+import { describedRowBatch, EncodedRows } from '../../src/protocol/rows.ts';
+import { sampleValue, valueTable } from '../../src/protocol/values.ts';
+import { Reader, Writer } from '../../src/protocol/words.ts';
+import { testSeed } from '../support/settings.ts';
 
 const text = (value) => ({ type: 'text', value });
 const integer = (value) => ({ type: 'integer', value: BigInt(value) });
@@ -102,4 +109,47 @@ t.test('the characters that need no measuring take one column', async (t) => {
     simple.filter((character) => stringWidth(`${character}${character}`) !== 2),
     [],
   );
+});
+
+t.test('encoded rows give the same JSON as decoded ones', (t) => {
+  const random = seededRandom(testSeed);
+  const oneOf = (all) => all[random.int(0, all.length - 1)];
+  const times = (count, make) => Array.from({ length: count }, make);
+  const characters = [...'ab"\\\n\x01\x7f\x85ü©’\u2028日😀§§'];
+  const anyText = () => times(random.int(0, 9), () => oneOf(characters)).join('');
+  const edge = () => oneOf([1n, -1n]) * 2n ** BigInt(random.int(0, 62)) + BigInt(random.int(-1, 1));
+  const makers = [
+    () => text(anyText()),
+    () => integer(edge()),
+    () => sampleValue(random, Object.keys(valueTable)),
+  ];
+  const bare = { ...bareValues, row: ['{', '}'], betweenRows: ',', betweenValues: ', ' };
+  const cases = [
+    // The longest value, more JSON than fits at once, and a message that is too long.
+    [['k'], times(2, () => [text('\x01'.repeat(32_000))])],
+    [['k'.repeat(5000)], times(200, () => [integer(1)])],
+    [['k'], [[text('\x01'.repeat(200_000))]]],
+    ...times(1000, () => {
+      const names = times(random.int(1, 20), anyText);
+      return [names, times(random.int(0, 4), () => names.map(() => oneOf(makers)()))];
+    }),
+  ];
+  const wrong = cases.filter(([names, rows], i) => {
+    const to = new Writer();
+    const columns = names.map((name) => ({ name, declaredType: '' }));
+    describedRowBatch.write(to, { columns, rows, done: i % 2 === 0 }, 0);
+    const body = to.takeBytes();
+    // Turn each § into two bytes that are probably not UTF-8.
+    for (let at = body.indexOf('§'); at >= 0; at = body.indexOf('§', at + 2))
+      body.set([random.int(0x80, 0xff), random.int(0x80, 0xff)], at);
+    const decoded = describedRowBatch.read(new Reader(body), 0);
+    const keys = names.map((name) => `${JSON.stringify(name)}:`);
+    const outputOf = (batch) =>
+      [new JsonRows(resultRows), new JsonRows(bare, keys)]
+        .map((json) => [...json.rows(batch), ...json.rows(batch), json.count, batch.done].join(''))
+        .join();
+    return outputOf(new EncodedRows(body)) !== outputOf(decoded);
+  });
+  t.strictSame(wrong.slice(0, 2), [], `TEST_SEED=${testSeed}`);
+  t.end();
 });

@@ -8,6 +8,8 @@ import { openFlag, supportedFlag } from '../../protocol/open-flags.ts';
 import { noParameters, type Parameters } from '../../protocol/parameters.ts';
 import { type Request, type RequestOf, requests } from '../../protocol/requests.ts';
 import { decodeResponse, type Response, type ResponseOf } from '../../protocol/responses.ts';
+import { EncodedRows, rowsType } from '../../protocol/rows.ts';
+import { extensionSchema } from '../../protocol/table.ts';
 import { Writer, wordBytes } from '../../protocol/words.ts';
 import { inSlices } from '../../runtime/slices/time-slice.ts';
 import type { Link, LinkUser, OpenLink } from './link.ts';
@@ -361,7 +363,7 @@ export class WireSession implements LinkUser {
     if (this.#release !== undefined) return undefined;
     if (this.#framer.nextBodyBytes >= Math.min(longBytes, admittedFromBytes)) return undefined;
     const frame = this.#framer.next();
-    return frame && this.#unlessInternal(decodeResponse(frame), frame);
+    return frame && this.#unlessInternal(decodeShort(frame), frame);
   }
 
   /** Consumes a response that only concerns the session's state, and returns any other. */
@@ -389,7 +391,7 @@ export class WireSession implements LinkUser {
       const frame = this.#framer.next();
       if (frame !== undefined) {
         const response =
-          frame.body.length > longBytes ? await inSlices(decodeLong(frame)) : decodeResponse(frame);
+          frame.body.length > longBytes ? await inSlices(decodeLong(frame)) : decodeShort(frame);
         const wanted = this.#unlessInternal(response, frame);
         if (wanted !== undefined) return wanted;
         continue;
@@ -425,6 +427,12 @@ export class WireSession implements LinkUser {
     this.#wake = undefined;
     wake?.();
   }
+}
+
+/** Like `decodeResponse`, but leaves rows encoded, because most readers only turn them into JSON. */
+function decodeShort(frame: Frame): Response | undefined {
+  if (frame.type !== rowsType || frame.schema !== extensionSchema) return decodeResponse(frame);
+  return { kind: 'describedRows', batch: new EncodedRows(frame.body) };
 }
 
 function hasEnded(): SessionEnded {

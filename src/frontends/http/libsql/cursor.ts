@@ -1,5 +1,6 @@
 import type { Writable } from 'node:stream';
 import { mayWrite, onlyReads } from '../../../base/sql-kinds.ts';
+import { type JsonLayout, JsonRows } from '../../../formats/json-rows.ts';
 import { enclosed, joined, type Text, writeText } from '../../../formats/long-text.ts';
 import { yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { ClientSession } from '../../forwarding/client-session.ts';
@@ -9,7 +10,7 @@ import { type ResponseSize, responseTooLarge } from '../sql/response-size.ts';
 import { untilDrained } from '../until-drained.ts';
 import { runStatement } from './arguments.ts';
 import { runBatch, type Step, type StepRunner } from './batch.ts';
-import { columnsText, countsText, rowText } from './result.ts';
+import { columnsText, countsText, resultRows } from './result.ts';
 import type { Statement } from './statement.ts';
 
 /**
@@ -17,6 +18,12 @@ import type { Statement } from './statement.ts';
  * transaction that is lost in a leader change can be retried without the client noticing.
  */
 const heldBytes = 64 * 1024;
+
+const rowLines: JsonLayout = {
+  ...resultRows,
+  betweenRows: '',
+  row: ['{"type":"row","row":[', ']}\n'],
+};
 
 export interface CursorOptions {
   /**
@@ -107,7 +114,7 @@ export class CursorLines implements StepRunner {
         const opening = `{"type":"step_begin","step":${step},"cols":`;
         const head = hasBegun ? '' : enclosed(opening, columnsText(rows), '}\n');
         hasBegun = true;
-        const wanted = statement.wantsRows ? rows.rows : [];
+        const wanted = statement.wantsRows ? rows : undefined;
         return size.whileSending(rows, () => this.#addRows(head, wanted));
       },
       restart: () => {
@@ -158,14 +165,14 @@ export class CursorLines implements StepRunner {
     for (let i = this.#starts.length; i <= step; i++) this.#starts[i] = this.#pieces.length;
   }
 
-  async #addRows(head: Text, rows: Rows['rows']): Promise<void> {
+  async #addRows(head: Text, rows: Rows | undefined): Promise<void> {
     if (this.#isDropped) return;
     const { maxResponseBytes } = this.#options;
     const { signal } = this.#hurried;
     const isFull = signal.aborted && this.#response.writableLength > maxResponseBytes;
     if (isFull && !mayWrite(this.#sql)) throw responseTooLarge(maxResponseBytes);
-    const lines = rows.map((row) => enclosed('{"type":"row","row":', rowText(row), '}\n'));
-    await writeText({ write: (piece) => this.#write(piece) }, joined([head, ...lines], ''));
+    const lines = rows === undefined ? '' : new JsonRows(rowLines).rows(rows);
+    await writeText({ write: (piece) => this.#write(piece) }, joined([head, lines], ''));
   }
 
   async #write(piece: string): Promise<void> {

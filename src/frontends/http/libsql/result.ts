@@ -1,3 +1,4 @@
+import { around, type JsonLayout, JsonRows } from '../../../formats/json-rows.ts';
 import { enclosed, joined, type Text, writeText } from '../../../formats/long-text.ts';
 import { yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { Ran, Rows, RowsReader } from '../../forwarding/wire-session.ts';
@@ -15,10 +16,15 @@ export function columnsText({ columns }: Rows): Text {
   return enclosed('[', joined(texts, ','), ']');
 }
 
-/** Encodes one row as JSON. */
-export function rowText(row: Rows['rows'][number]): Text {
-  return enclosed('[', joined(row.map(valueText), ','), ']');
-}
+/** The rows of a result. */
+export const resultRows: JsonLayout = {
+  valueText,
+  integer: around('{"type":"integer","value":"', '"}'),
+  text: around('{"type":"text","value":"', '"}'),
+  betweenRows: ',',
+  betweenValues: ',',
+  row: ['[', ']'],
+};
 
 /** Encodes a statement's counters as fields of a JSON object. */
 export function countsText({ insertedRowid, rowsAffected }: Ran): string {
@@ -42,8 +48,7 @@ export class ResultText implements RowsReader {
   readonly #wantsRows: boolean;
   /** The JSON of the result, up to the most recent row. */
   #pieces: Text[] = [];
-  #hasRows = false;
-  #rowCount = 0;
+  readonly #rows = new JsonRows(resultRows);
   readonly #startedAt = performance.now();
 
   constructor(size: ResponseSize, wantsRows: boolean) {
@@ -52,29 +57,27 @@ export class ResultText implements RowsReader {
   }
 
   take(rows: Rows): Promise<void> | void {
-    this.#rowCount += rows.rows.length;
+    if (!this.#wantsRows) this.#rows.count += rows.rows.length;
     const isFirst = this.#pieces.length === 0;
     const head = isFirst ? enclosed('{"cols":', columnsText(rows), ',"rows":[') : '';
-    const texts = this.#wantsRows ? rows.rows.map(rowText) : [];
-    const comma = this.#hasRows && texts.length > 0 ? ',' : '';
-    this.#hasRows ||= texts.length > 0;
-    const text = joined([head, joined(texts, ',')], comma);
+    const text = this.#wantsRows ? joined([head, this.#rows.rows(rows)], '') : head;
     if (typeof text === 'string') return this.#add(text);
     return writeText({ write: async (piece) => this.#add(piece) }, text);
   }
 
   restart(): boolean {
     this.#pieces = [];
-    this.#hasRows = false;
-    this.#rowCount = 0;
+    this.#rows.count = 0;
     return true;
   }
 
   /** Returns the complete result as JSON. */
   end(ran: Ran): Text {
     const begun = this.#pieces.length === 0 ? '{"cols":[],"rows":[' : joined(this.#pieces, '');
-    const statistics = statisticsText(ran, this.#rowCount, this.#startedAt);
-    return enclosed('', begun, `],${countsText(ran)},${statistics}}`);
+    const statistics = statisticsText(ran, this.#rows.count, this.#startedAt);
+    const ending = `],${countsText(ran)},${statistics}}`;
+    // A batch keeps all its results, and `join` makes one string where `+` would keep a tree of them.
+    return typeof begun === 'string' ? [begun, ending].join('') : enclosed('', begun, ending);
   }
 
   #add(piece: string): Promise<void> | undefined {

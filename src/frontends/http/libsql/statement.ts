@@ -30,8 +30,9 @@ export function* statementFrom(input: unknown, stored: StoredTexts): Work<Statem
     throw new HttpError(400, 'ARGS_INVALID', 'a statement cannot have both args and named_args');
   checkValueCount(Math.max(args.length, namedArgs.length));
   const sql = sqlFrom(input, stored);
-  const values: Value[] = [];
-  for (const one of args) values.push(yield* valueFrom(one));
+  // An array that grows has spare room, which a batch would keep for each statement.
+  const values = new Array<Value>(args.length);
+  for (let i = 0; i < args.length; i++) values[i] = yield* valueFrom(args[i]);
   let named: Map<string, Value> | undefined;
   for (const one of namedArgs) {
     const { name, value } = fieldsOf(one, 'a named argument');

@@ -1,6 +1,8 @@
 import { jsonText } from '../../../base/json.ts';
-import { jsonOf, jsonString } from '../../../formats/cells.ts';
-import { enclosed, joined, type Text, writeText } from '../../../formats/long-text.ts';
+import { jsonOf } from '../../../formats/cells.ts';
+import { JsonPrinter } from '../../../formats/json-printers.ts';
+import { bareValues, type JsonLayout, JsonRows } from '../../../formats/json-rows.ts';
+import { enclosed } from '../../../formats/long-text.ts';
 import {
   type RowFormat,
   type RowPrinter,
@@ -8,7 +10,7 @@ import {
   rowPrinter,
 } from '../../../formats/row-printers.ts';
 import type { Value } from '../../../protocol/values.ts';
-import type { Ran } from '../../forwarding/wire-session.ts';
+import type { Ran, Rows } from '../../forwarding/wire-session.ts';
 import { statisticsText } from '../libsql/result.ts';
 import { base64Text } from '../libsql/values.ts';
 
@@ -19,7 +21,8 @@ import { base64Text } from '../libsql/values.ts';
 export type ResultFormat = RowFormat | 'libsql';
 
 /** Prints the result of one statement, which is either its rows or its change counts. */
-export interface ResultPrinter extends Pick<RowPrinter, 'begin' | 'row'> {
+export interface ResultPrinter extends Pick<RowPrinter, 'begin'> {
+  rows(batch: Rows): Promise<void>;
   end(ran: Ran): Promise<void>;
 }
 
@@ -53,8 +56,9 @@ class RowsOrCounts implements ResultPrinter {
     return this.#rows.begin(columns);
   }
 
-  row(values: readonly Value[]): Promise<void> {
-    return this.#rows.row(values);
+  async rows(batch: Rows): Promise<void> {
+    if (this.#rows.rows !== undefined) await this.#rows.rows(batch);
+    else for (const row of batch.rows) await this.#rows.row(row);
   }
 
   end(ran: Ran): Promise<void> {
@@ -84,36 +88,27 @@ class RowsOrCounts implements ResultPrinter {
   }
 }
 
-class LibsqlPrinter implements ResultPrinter {
-  readonly #target: RowTarget;
+const libsqlRows: JsonLayout = {
+  ...bareValues,
+  valueText: (value) =>
+    value.type === 'blob' ? enclosed('{"base64":"', base64Text(value.value), '"}') : jsonOf(value),
+  betweenRows: ',',
+  betweenValues: ',',
+  row: ['[', ']'],
+};
+
+class LibsqlPrinter extends JsonPrinter implements ResultPrinter {
+  protected readonly json = new JsonRows(libsqlRows);
   readonly #startedAt = performance.now();
   #hasBegun = false;
-  #rowCount = 0;
-
-  constructor(target: RowTarget) {
-    this.#target = target;
-  }
 
   begin(columns: readonly string[]): Promise<void> {
     this.#hasBegun = true;
-    return this.#list('{"results":{"columns":[', columns.map(jsonString), '],"rows":[');
-  }
-
-  row(values: readonly Value[]): Promise<void> {
-    const cells = values.map((value) =>
-      value.type === 'blob'
-        ? enclosed('{"base64":"', base64Text(value.value), '"}')
-        : jsonOf(value),
-    );
-    return this.#list(this.#rowCount++ === 0 ? '[' : ',[', cells, ']');
+    return this.names('{"results":{"columns":[', columns, ',', '],"rows":[');
   }
 
   async end(ran: Ran): Promise<void> {
     if (!this.#hasBegun) await this.begin([]);
-    await this.#target.write(`],${statisticsText(ran, this.#rowCount, this.#startedAt)}}}\n`);
-  }
-
-  #list(opening: string, items: readonly Text[], closing: string): Promise<void> {
-    return writeText(this.#target, enclosed(opening, joined(items, ','), closing));
+    await this.target.write(`],${statisticsText(ran, this.json.count, this.#startedAt)}}}\n`);
   }
 }

@@ -47,7 +47,7 @@ async function runStatement(
       columns = rows.columns.map(({ name }) => name);
       await printer.begin(columns);
     }
-    for (const row of rows.rows) await printer.row(row);
+    if (columns.length > 0) await printer.rows(rows);
   };
   const reader: RowsReader = {
     take: (rows) => size.whileSending(rows, () => print(rows)),

@@ -6,6 +6,8 @@ import {
 } from '../../../base/sql-kinds.ts';
 import { lengthOf } from '../../../formats/cells.ts';
 import type { Text } from '../../../formats/long-text.ts';
+import { EncodedRows } from '../../../protocol/rows.ts';
+import { wordBytes } from '../../../protocol/words.ts';
 import type { Rows } from '../../forwarding/wire-session.ts';
 import type { HeldMemory } from '../held-memory.ts';
 import { HttpError } from '../http-error.ts';
@@ -98,9 +100,10 @@ export class ResponseSize {
    * Accounts for rows while `send` delivers them to a possibly slow client.
    * @throws the same errors as `add`
    */
-  async whileSending({ rows }: Rows, send: () => Promise<void>): Promise<void> {
+  async whileSending(batch: Rows, send: () => Promise<void>): Promise<void> {
     let bytes = 0;
-    for (const row of rows) for (const value of row) bytes += lengthOf(value);
+    if (batch instanceof EncodedRows) bytes = batch.bytes.length - wordBytes;
+    else for (const row of batch.rows) for (const value of row) bytes += lengthOf(value);
     const taken = this.#take(bytes);
     this.#memory.memory.setUnsent(taken);
     try {
