@@ -92,6 +92,34 @@ const page = (n: number, site: Site) =>
 const report = () =>
   bound(`SELECT c.region, sum(o.total) ${joined} WHERE o.id <= 20000 GROUP BY c.region`);
 
+const orders = (n: number, { inputs }: Site) =>
+  bound(
+    'SELECT * FROM orders WHERE id >= ? LIMIT 1000',
+    key(n, Math.ceil(inputs.shopSize.orders / 2)),
+  );
+
+/** Unlike the shop, this table has floats, NULLs, negative numbers, and text that needs escapes. */
+const ticketsTable = `CREATE TABLE tickets (id INTEGER PRIMARY KEY, opened_ms INTEGER, closed_ms INTEGER,
+  hours REAL, balance INTEGER, title TEXT, labels TEXT, body TEXT)`;
+const newTicket = (n: number) =>
+  bound(
+    'INSERT INTO tickets VALUES (NULL, ?, NULL, ?, ?, ?, ?, ?)',
+    1.7e12 + 61_001 * n,
+    n / 7,
+    (n % 200) - 100,
+    `Rückfrage zu Auftrag ${n}`,
+    JSON.stringify({ team: `team ${n % 9}`, urgent: n % 5 === 0 }),
+    `Hello,\nthe parcel ${n} hasn’t arrived yet.\nThank you`,
+  );
+const withTickets = created(ticketsTable, ...times(3000, newTicket));
+const tickets = (n: number) =>
+  bound('SELECT * FROM tickets WHERE id >= ? LIMIT 1000', key(n, 2000));
+
+function ticketBatch(count: number): cliffs.Workload {
+  const all = times(count, newTicket);
+  return { tables: [{ sql: ticketsTable }], operate: (link) => link.batch(all) };
+}
+
 /** This extension replaces `lower` with a JavaScript function. */
 const unicode = join(import.meta.dirname, '../../../examples/unicode/unicode.mjs');
 const withExtension = { flags: ['--extension', unicode] };
@@ -177,6 +205,12 @@ export const workloads: Readonly<Record<string, Workload>> = {
   http: statements(mix, { via: 'http' }),
   'http-batch': sized((scaled) => cliffs.batch(scaled(5000)), { via: 'http' }),
   'libsql-http': statements(mix, { via: 'libsql' }),
+  'libsql-batch': sized((scaled) => cliffs.batch(scaled(20_000)), { via: 'libsql' }),
+  'libsql-page': statements(orders, { data: shop, via: 'libsql', clients: 1 }),
+  'http-page': statements(orders, { data: shop, via: 'http', clients: 1 }),
+  'libsql-tickets-batch': sized((scaled) => ticketBatch(scaled(20_000)), { via: 'libsql' }),
+  'libsql-tickets-page': statements(tickets, { data: withTickets, via: 'libsql', clients: 1 }),
+  'http-tickets-page': statements(tickets, { data: withTickets, via: 'http', clients: 1 }),
   'libsql-websocket': statements(mix, { via: 'websocket' }),
 
   // Three servers
