@@ -68,7 +68,9 @@ t.test('runs give the same values, errors and memory as single tokens', (t) => {
   const numbers = '0 -0 7 1.0 1.5 1e2 1E-2 1e999 0.30000000000000004 0.99999999999999999999';
   const leaves = [
     ...`${numbers} 9007199254740991 -9007199254740993 null true false`.split(' '),
-    ...['', 'ü😀', ':1.0,', '\\', '"]}', '\ud800'].map((text) => JSON.stringify(text)),
+    ...['', 'ü😀', ':1.0,', '\\', '\\"]}', '\ud800']
+      .flatMap((text) => [text, 'x'.repeat(random.int(126, 132)) + text])
+      .map((text) => JSON.stringify(text)),
   ];
   const keys = ['"a"', '"a"', '"b"', '"1"', '"__proto__"', '"\\u005f_proto__"'];
   const list = (item) => Array.from({ length: random.int(0, 5) }, item).join(oneOf([',', ' ,\n']));
@@ -100,7 +102,7 @@ t.test('runs give the same values, errors and memory as single tokens', (t) => {
   const wrong = texts.filter((text) => {
     const bytes = Buffer.from(text);
     const expected = outcome(bytes, 0);
-    const sizes = [random.int(1, 60), undefined];
+    const sizes = [random.int(1, 300), undefined];
     return sizes.some((size) => !isDeepStrictEqual(outcome(bytes, size), expected));
   });
   t.strictSame(wrong.slice(0, 5), [], `TEST_SEED=${seed}`);

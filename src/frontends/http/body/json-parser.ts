@@ -72,7 +72,9 @@ const runBytes = 64 * 1024;
 /** The search for runs pauses once it has wasted this much more than the parser has advanced. */
 const maxWastedBytes = 3 * runBytes;
 /** The fixed cost of a search, which counts as wasted. */
-const searchBytes = 256;
+const searchBytes = 1024;
+/** Beyond this many bytes of a string, a native search is faster than a loop. */
+const shortStringBytes = 128;
 /** An integer with this many digits is always exact. */
 const safeDigits = 15;
 
@@ -310,7 +312,7 @@ function findRun(bytes: Buffer, start: number, maxBytes: number, maxDepth: numbe
     const code = at < bytes.length ? (bytes[at] as number) : closeArray;
     const first = at;
     if (code === quote) {
-      for (at++; at < limit && bytes[at] !== quote; at++) if (bytes[at] === backslash) at++;
+      at = endOfString(bytes, at + 1, limit);
       stringBytes += at - first - 1;
       values++;
     } else if (code === colon) values--;
@@ -332,4 +334,19 @@ function findRun(bytes: Buffer, start: number, maxBytes: number, maxDepth: numbe
   }
   run.searchedUntil = at;
   return run;
+}
+
+/** Returns the offset of a string's closing quote, or at least `limit` if none comes before that. */
+function endOfString(bytes: Buffer, start: number, limit: number): number {
+  let at = start;
+  for (; at < limit && bytes[at] !== quote; at++) {
+    if (bytes[at] === backslash) at++;
+    else if (at - start === shortStringBytes) {
+      const next = bytes.subarray(0, limit).indexOf(quote, at);
+      if (next < 0) return limit;
+      // Continue before any backslashes, which may escape that quote.
+      for (at = next - 1; bytes[at] === backslash; ) at--;
+    }
+  }
+  return at;
 }
