@@ -237,26 +237,32 @@ for (const setting of sampleOf('KEY_SETTINGS', ['auto', 'on', 'off'], 1)) {
   });
 }
 
-t.test('references follow a rename, and may not follow it into a drop', async (t) => {
+t.test('references follow a rename, and a file that may expect otherwise is refused', async (t) => {
   const files = [
     `${legacy} ${renameFirst}`,
     `${legacy} ${renameFirst.replace('INSERT', 'REPLACE')}`,
     `DELETE FROM posts; ${legacy} ${renameFirst}`,
-    renameFirst.replace('DROP', 'DELETE FROM old; DROP'),
+    `${legacy} ${renameFirst.replace('DROP TABLE', 'DELETE FROM')}; PRAGMA foreign_keys=OFF`,
   ];
   await migrate('renames', { '1.sql': `${family} CREATE TABLE junk (x)` });
   for (const sql of files) {
-    const err = /posts refers? to the table old, which is gone\. .*To rebuild a table/;
+    const err = /2\.sql.*line 1 renames the parent table users under legacy_alter_table/s;
     t.match(await migrate('renames', { '2.sql': sql }), { code: 1, err }, sql);
   }
-  const unrelated = `${legacy} DROP TABLE junk; ALTER TABLE users RENAME TO people`;
-  t.match(await migrate('renames', { '2.sql': unrelated }), { code: 0 });
+  const err = /posts refer to the table old, which is gone\. .*To rebuild a table/;
+  t.match(await migrate('renames', { '2.sql': renameFirst }), { code: 1, err });
+  const explicit = `${legacy} ${rebuild} ALTER TABLE junk RENAME TO trash; DROP TABLE trash;
+    PRAGMA foreign_keys=ON; ALTER TABLE users RENAME TO people`;
+  t.match(await migrate('renames', { '2.sql': explicit }), { code: 0 });
   const parents = `SELECT "table", (SELECT count(*) FROM posts) FROM pragma_foreign_key_list('posts')`;
   t.strictSame(await values('renames', parents), ['people', 2]);
 
-  const removal = `DELETE FROM posts; ${rebuild} DROP TABLE users`;
-  const removed = await migrate('removal', { '1.sql': family, '2.sql': removal });
-  t.match(removed, { code: 0 }, 'no reference follows the rename of a replacement');
+  const repaired = await migrate('repaired', {
+    '1.sql': `${family} DELETE FROM posts`,
+    '2.sql': renameFirst,
+    '3.sql': 'DROP TABLE posts; CREATE TABLE posts (user REFERENCES users)',
+  });
+  t.match(repaired, { code: 0 }, 'a later file may repair an empty child table');
 });
 
 t.test('foreign keys are off for a drop alone, and follow the pragmas of the file', async (t) => {

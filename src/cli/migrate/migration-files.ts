@@ -23,6 +23,12 @@ export type Parts = AsyncIterable<readonly Statement[]> | Iterable<readonly Stat
 const maxKeptBytes = 256 * 1024;
 const dbmateDown = 'migrate:down';
 
+/** A CREATE, ALTER or DROP statement. */
+export interface SchemaStatement extends Pick<Statement, 'line' | 'sql'> {
+  /** Whether the file has turned `legacy_alter_table` on, and has yet to set `foreign_keys`. */
+  readonly dependsOnKeys?: boolean;
+}
+
 /** A migration file, rearranged so that it can run as one transaction. */
 export interface Migration {
   readonly name: string;
@@ -30,8 +36,7 @@ export interface Migration {
   readonly hash: string;
   /** The pragmas that take effect only before the transaction. */
   readonly setup: readonly Statement[];
-  /** Its CREATE, ALTER and DROP statements. */
-  readonly schemaStatements: readonly Pick<Statement, 'line' | 'sql'>[];
+  readonly schemaStatements: readonly SchemaStatement[];
   /**
    * Returns the statements that run inside the transaction.
    * @throws Failure after the last part, if the file has changed since it was checked
@@ -158,12 +163,13 @@ async function parse(file: MigrationFile): Promise<Migration> {
   const refuse: Refuse = refuserOf(file);
   const isFlyway = flywayName.test(name);
   const setup: Statement[] = [];
-  const schemaStatements: Pick<Statement, 'line' | 'sql'>[] = [];
+  const schemaStatements: SchemaStatement[] = [];
   const kept: Statement[] | undefined = file.sizeBytes <= maxKeptBytes ? [] : undefined;
   let dropsTable = false;
   let keysOffAt: number | undefined;
   let turnsKeysOn = false;
   let checksKeys = false;
+  let isLegacy = false;
   let begunAt: number | undefined;
   /** Whether the file has left a transaction that it expects its tool to begin, and so to commit. */
   let expectsTransaction = false;
@@ -183,9 +189,13 @@ async function parse(file: MigrationFile): Promise<Migration> {
           line,
           `${placeholder[0]} is a placeholder of Flyway: write its value, or '$' || '{' to keep the text`,
         );
+      const pragma = keyword === 'PRAGMA' ? pragmaOf(sql) : undefined;
+      if (pragma?.name === 'legacy_alter_table' && pragma.argument !== undefined)
+        isLegacy = isOn(pragma.argument);
+      const dependsOnKeys = isLegacy && !turnsKeysOn && keysOffAt === undefined;
       // What is kept gets a copy of its text, which would otherwise keep a whole chunk in memory.
       if (keyword === 'CREATE' || keyword === 'ALTER' || keyword === 'DROP')
-        schemaStatements.push({ line, sql: Buffer.from(sql) });
+        schemaStatements.push({ line, sql: Buffer.from(sql), dependsOnKeys });
       dropsTable ||= keyword === 'DROP' && leadingTokens(sql, 2)[1] === 'TABLE';
       const role = roleOf(item);
       const action = effects.control?.action;
@@ -194,7 +204,7 @@ async function parse(file: MigrationFile): Promise<Migration> {
       else if (role === 'check') checksKeys = true;
       else if (role === 'keys') {
         kept?.push(item);
-        if (isOn(pragmaOf(sql)?.argument ?? '')) turnsKeysOn = true;
+        if (isOn(pragma?.argument ?? '')) turnsKeysOn = true;
         else keysOffAt ??= line;
       } else if (action === 'begin') begunAt = line;
       else if (action === 'commit') {

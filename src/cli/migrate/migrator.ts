@@ -1,6 +1,6 @@
 import { effectsOf } from '../../../packages/client/src/internal.ts';
 import type { LeaderAccess } from '../../admin/leader-access.ts';
-import { isExpected } from '../../base/errors.ts';
+import { Failure, isExpected } from '../../base/errors.ts';
 import { parseSize } from '../../base/quantities.ts';
 import { internalHint } from '../../base/sql-hints.ts';
 import { quotedText } from '../../base/sql-names.ts';
@@ -17,12 +17,12 @@ import type { Migration } from './migration-files.ts';
 import type { MigrationFolder } from './migration-folder.ts';
 import { type Plan, planOf } from './migration-plan.ts';
 import {
+  ambiguityOf,
   causeOfOrphans,
   checkOrphans,
-  checkRenamedParents,
   countOrphans,
   ignoreMismatch,
-  parentsOf,
+  parentEditsOf,
 } from './orphans.ts';
 import { schemaEditsOf } from './schema-edits.ts';
 import {
@@ -239,13 +239,16 @@ export class Migrator {
   /** Prepares the session for a file. Returns the check for orphans, if it needs one. */
   async #setUp(file: Migration): Promise<OrphanCheck | undefined> {
     await this.#run(file.setup);
-    const cause = await causeOfOrphans(file, (sql) => this.#query(sql));
+    const edits = await parentEditsOf(file, (sql) => this.#query(sql));
+    const cause = causeOfOrphans(file, edits);
+    const ambiguity = ambiguityOf(edits);
     // This decides only under a leader that ignores the file's switches. See key-switches.ts.
     if (cause !== undefined) await this.#query('PRAGMA foreign_keys=off');
     else if (file.turnsKeysOn) await this.#query('PRAGMA foreign_keys=on');
-    if (cause === undefined && !file.checksKeys) return undefined;
+    if ((cause ?? ambiguity) === undefined && !file.checksKeys) return undefined;
     const allowsOrphans =
       (await settingsOf(this.#runner, this.#signal))?.['foreign-keys'] === 'off';
+    if (ambiguity !== undefined && !allowsOrphans) throw new Failure(ambiguity);
     if (allowsOrphans && !file.checksKeys) return undefined;
     // The file is not to blame for older orphans, or for a key that SQLite cannot check.
     const before = await this.#query(countOrphans).catch(ignoreMismatch);
@@ -254,10 +257,8 @@ export class Migrator {
       ...(file.checksKeys ? ['remove PRAGMA foreign_key_check'] : []),
     ];
     const wayOut = `${remedies.join(' and ')} to allow this`;
-    const parents = await parentsOf((sql) => this.#query(sql));
     return async () => {
       if (before) checkOrphans(before, await this.#query(countOrphans), cause, wayOut);
-      await checkRenamedParents(file, parents, (sql) => this.#query(sql));
     };
   }
 

@@ -2,38 +2,55 @@ import { Failure } from '../../base/errors.ts';
 import { leadingTokens } from '../../base/sql-kinds.ts';
 import { foldedName } from '../../base/sql-names.ts';
 import { SqlError } from '../../wire/client-error.ts';
-import type { Migration } from './migration-files.ts';
+import type { Migration, SchemaStatement } from './migration-files.ts';
 import { type SchemaEdit, schemaEditsOf } from './schema-edits.ts';
 
 const listParents = `SELECT DISTINCT fk."table" FROM main.sqlite_master child,
   pragma_foreign_key_list(child.name, 'main') fk WHERE child.type = 'table'`;
 
-/** Returns the folded names of the tables to which foreign keys refer. */
-export async function parentsOf(query: (sql: string) => Promise<string[][]>): Promise<Set<string>> {
-  return new Set((await query(listParents)).flat().map(foldedName));
-}
+/** A statement that drops or renames a table to which a foreign key refers. */
+type ParentEdit = SchemaEdit & SchemaStatement;
 
-/** Says which statement of a file can leave rows without a parent. Returns undefined if none can. */
-export async function causeOfOrphans(
-  { keysOffAt, schemaStatements }: Migration,
+/** Lists the statements of a file that drop or rename a parent table. */
+export async function parentEditsOf(
+  { schemaStatements }: Migration,
   query: (sql: string) => Promise<string[][]>,
-): Promise<string | undefined> {
-  if (keysOffAt !== undefined)
-    return `The PRAGMA in line ${keysOffAt} turns foreign keys off, so no ON DELETE or ON UPDATE action runs`;
-  const isDrop = ({ type, verb }: SchemaEdit): boolean => verb === 'drop' && type === 'table';
-  if (!schemaEditsOf({ schemaStatements }).some(isDrop)) return undefined;
-  const parents = await parentsOf(query);
-  for (const statement of schemaStatements) {
+): Promise<ParentEdit[]> {
+  const movesTable = ({ rename, type, verb }: SchemaEdit): boolean =>
+    type === 'table' && (verb === 'drop' || (rename !== undefined && rename.column === undefined));
+  if (!schemaEditsOf({ schemaStatements }).some(movesTable)) return [];
+  const parents = new Set((await query(listParents)).flat().map(foldedName));
+  return schemaStatements.flatMap((statement) => {
     // The file itself may add a reference to the table that it drops, or rename a parent first.
     const tokens = leadingTokens(statement.sql, Number.POSITIVE_INFINITY);
     for (const [at, token] of tokens.entries())
       if (tokens[at - 1] === 'REFERENCES') parents.add(foldedName(token));
     const [edit] = schemaEditsOf({ schemaStatements: [statement] });
-    if (edit === undefined || !parents.has(edit.name)) continue;
-    if (isDrop(edit)) return `The DROP TABLE in line ${statement.line} runs no ON DELETE action`;
-    if (edit.rename !== undefined && edit.rename.column === undefined) parents.add(edit.rename.to);
-  }
-  return undefined;
+    if (edit === undefined || !movesTable(edit) || !parents.has(edit.name)) return [];
+    if (edit.rename !== undefined) parents.add(edit.rename.to);
+    return { ...edit, ...statement };
+  });
+}
+
+/** Says which statement of a file can leave rows without a parent. Returns undefined if none can. */
+export function causeOfOrphans({ keysOffAt }: Migration, edits: ParentEdit[]): string | undefined {
+  if (keysOffAt !== undefined)
+    return `The PRAGMA in line ${keysOffAt} turns foreign keys off, so no ON DELETE or ON UPDATE action runs`;
+  const drop = edits.find(({ verb }) => verb === 'drop');
+  return drop && `The DROP TABLE in line ${drop.line} runs no ON DELETE action`;
+}
+
+/**
+ * `legacy_alter_table` keeps references in place only while foreign keys are off, and a file does not
+ * show how its tool has them.
+ * @returns why the file is ambiguous, if it is
+ */
+export function ambiguityOf(edits: ParentEdit[]): string | undefined {
+  const edit = edits.find(({ dependsOnKeys, rename }) => dependsOnKeys && rename !== undefined);
+  return (
+    edit &&
+    `line ${edit.line} renames the parent table ${edit.name} under legacy_alter_table, which has no effect on references while foreign keys are on. Begin the file with PRAGMA foreign_keys=OFF to keep the references to ${edit.name}, or with PRAGMA foreign_keys=ON to let them follow the table`
+  );
 }
 
 /** Counts the rows whose parent is missing: child table, parent table, whether that exists, rows. */
@@ -46,7 +63,7 @@ export type Orphans = readonly (readonly string[])[];
 
 /** Covers both cases, because a file does not show whether its table was meant to come back. */
 const goneTableAdvice =
-  'To rebuild a table, drop the original and rename its replacement in one file, and in that order, since references follow a renamed table unless the file begins with PRAGMA foreign_keys=OFF and PRAGMA legacy_alter_table=ON. To remove one, first remove the tables or columns that refer to it';
+  'To rebuild a table, drop the original and rename its replacement in one file, and in that order, since references follow a renamed table. To remove one, first remove the tables or columns that refer to it';
 
 /**
  * Compares the totals, because a rename moves old orphans from one table to another.
@@ -73,28 +90,6 @@ export function checkOrphans(
     `Otherwise, ${wayOut}`,
   ];
   throw new Failure(sentences.filter(Boolean).join('. '));
-}
-
-const listMissingParents = `SELECT child.name, fk."table" FROM main.sqlite_master child,
-  pragma_foreign_key_list(child.name, 'main') fk WHERE child.type = 'table'
-  AND fk."table" COLLATE NOCASE NOT IN (SELECT name FROM main.sqlite_master)`;
-
-/**
- * @param parentsBefore see `parentsOf`
- * @throws Failure if a foreign key, even that of an empty table, has followed a rename into a drop
- */
-export async function checkRenamedParents(
-  file: Migration,
-  parentsBefore: ReadonlySet<string>,
-  query: (sql: string) => Promise<string[][]>,
-): Promise<void> {
-  if (file.keysOffAt !== undefined) return;
-  const names = schemaEditsOf(file).flatMap(({ rename }) => (rename?.column ? [] : rename?.to));
-  for (const [child, parent = ''] of await query(listMissingParents)) {
-    if (!names.includes(foldedName(parent)) || parentsBefore.has(foldedName(parent))) continue;
-    const problem = `afterwards, ${child} refers to the table ${parent}, which is gone`;
-    throw new Failure(`FOREIGN KEY constraint failed: ${problem}. ${goneTableAdvice}`);
-  }
 }
 
 /** Swallows the error for a foreign key that SQLite cannot check. */
