@@ -33,6 +33,9 @@ t.test(
     );
     const metered = await usage();
     await cluster.lead(c);
+    const feed = await fetch(`http://${first.address}/unknown/changes`);
+    const unconfirmed = { code: 'NO_LEADER' };
+    t.match(await feed.json(), unconfirmed, 'only a current server says that a feed is missing');
     await cluster.remove(first);
     t.match(await run('set', 'app', 'changes', 'off'), {
       code: 1,

@@ -22,7 +22,7 @@ import { checkedName } from '../named-database.ts';
 import { headerValues } from '../request-head.ts';
 import type { Route } from '../route.ts';
 import { type Stream, subscribe } from './subscribe.ts';
-import { leaderCheck, untilCurrent } from './until-current.ts';
+import { leaderCheck, notCurrent, untilCurrent } from './until-current.ts';
 
 export interface ChangesRoutesDependencies {
   readonly feeds: Feeds;
@@ -70,7 +70,7 @@ async function follow(
   const { after, initial, tables, values } = request;
   const { signal } = stream;
   const name = nameOfText(request.database);
-  await untilCurrent(shared, 0, signal);
+  const isCurrent = await untilCurrent(shared, 0, signal);
   const history = await feeds.historyOf(name);
   if (after !== undefined && after.history !== history) throw new FeedEnd('foreign');
   // There must be no `await` between the last check of this condition and pinning the database
@@ -79,6 +79,8 @@ async function follow(
     const isProven = await untilCurrent(shared, after?.index ?? 0, signal);
     if (isProven && machine.appliedIndex < (after?.index ?? 0)) throw new FeedEnd('foreign');
   }
+  // A server that lags may not have the database or its feed yet. A cursor has made it catch up.
+  if (!isCurrent && after === undefined && feeds.of(name)?.isOn !== true) throw notCurrent();
   const replica = machine.replicas.get(name);
   const database = replica?.replicated === true ? replica.database : undefined;
   const reader = new FeedReader(

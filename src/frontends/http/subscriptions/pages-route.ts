@@ -9,7 +9,7 @@ import { checkedName } from '../named-database.ts';
 import type { Route } from '../route.ts';
 import type { ChangesRoutesDependencies } from './changes-routes.ts';
 import { type Stream, subscribe } from './subscribe.ts';
-import { untilCurrent } from './until-current.ts';
+import { notCurrent, untilCurrent } from './until-current.ts';
 
 interface PagesRouteDependencies extends ChangesRoutesDependencies {
   readonly revisions: Revisions;
@@ -65,10 +65,4 @@ async function sendPages(
   const deps = { machine, revisions, name, history, untilCurrent: requireCurrent, send };
   await new PageFeed(deps).run(after);
   throw notCurrent();
-}
-
-function notCurrent(): HttpError {
-  const message =
-    'this server cannot confirm that it is current: it is catching up, or its leader runs C dqlite';
-  return new HttpError(503, 'NO_LEADER', message);
 }

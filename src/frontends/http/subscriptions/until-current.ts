@@ -66,3 +66,10 @@ function noLeader(): HttpError {
   const message = 'this server is not in sync with a leader: try another one, with the same cursor';
   return new HttpError(503, 'NO_LEADER', message);
 }
+
+/** The error for a request that needs `untilCurrent` to resolve to true. */
+export function notCurrent(): HttpError {
+  const message =
+    'this server cannot confirm that it is current: it is catching up, or its leader runs C dqlite';
+  return new HttpError(503, 'NO_LEADER', message);
+}
