@@ -159,6 +159,8 @@ export class FrontEnds {
     const { httpListener, listener } = this.#modules.resources;
     listener.stopAccepting();
     httpListener.stopAccepting();
+    // Their clients could keep the sessions busy, and should now reconnect to another server.
+    this.#http.closeWebSockets(deadline);
     // Give clients time to be redirected to the new leader. If their connections were simply
     // closed, they wouldn't know whether their requests had been executed.
     if (this.#connections.dismissRelays() || hasSuccessor)

@@ -59,8 +59,10 @@ export const headMs = 90_000;
 const checkMs = 1000;
 /** The amount of memory that a request may use before it counts against the client memory limit. */
 const uncountedBytes = 8 * 1024;
-/** How often `finishRequests` polls for requests in flight. */
+/** How often a stopping server checks its connections. */
 const pollMs = 10;
+/** How long a stopping server waits for a WebSocket's client to pause. */
+const patienceMs = 2000;
 
 /** How long to discard the rest of a rejected body before closing the connection. */
 const lingerMs = 1000;
@@ -88,6 +90,7 @@ export class HttpServer {
   readonly #connections = new Map<Socket, Connection>();
   readonly #timer: Timer;
   #stopping = false;
+  #closingTimer: NodeJS.Timeout | undefined;
   /** If false, a connection is closed after a declined upgrade. See `watchDroppedInput`. */
   #seesDroppedInput = true;
 
@@ -155,18 +158,29 @@ export class HttpServer {
     }
   }
 
+  /** Closes each WebSocket, including later ones, when its client pauses or has had enough time. */
+  closeWebSockets(deadline: number): void {
+    const overdueAt = Math.min(performance.now() + patienceMs, (performance.now() + deadline) / 2);
+    const close = (): void => {
+      const isOverdue = performance.now() >= overdueAt;
+      for (const { webSocket } of this.#connections.values()) webSocket?.finish(isOverdue);
+    };
+    this.#closingTimer = setInterval(close, pollMs).unref();
+    close();
+  }
+
   /**
    * Closes each connection after its current request. Resolves when all requests have been
    * answered, or at `deadline`.
    */
   async finishRequests(deadline: number): Promise<void> {
     this.stopKeepAlive();
-    for (const { webSocket } of this.#connections.values()) webSocket?.finish();
     const isBusy = ({ requests, webSocket }: Connection) =>
       requests.current !== undefined || webSocket?.isBusy === true;
     while ([...this.#connections.values()].some(isBusy) && performance.now() < deadline) {
       await pause(pollMs);
     }
+    clearInterval(this.#closingTimer);
     this.#timer.cancel();
     for (const [socket, { requests }] of this.#connections) {
       if (requests.current?.response.headersSent !== false) socket.end();
@@ -257,7 +271,6 @@ export class HttpServer {
     const { socket } = request;
     const { login, site } = this.#deps;
     try {
-      if (this.#stopping) throw new HttpError(503, 'BUSY', 'the server is stopping: try another');
       if (connection.origin.refusal !== undefined) throw DqliteError.of(connection.origin.refusal);
       toOriginForm(request);
       const error = protocolErrorOf(request);

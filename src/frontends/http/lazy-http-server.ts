@@ -45,6 +45,10 @@ export class LazyHttpServer {
     this.#server?.stopKeepAlive();
   }
 
+  closeWebSockets(deadline: number): void {
+    this.#server?.closeWebSockets(deadline);
+  }
+
   /**
    * Waits until all requests have been answered, or until `deadline`, and then closes the
    * connections.

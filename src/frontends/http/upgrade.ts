@@ -27,12 +27,15 @@ export interface Upgrade {
 export interface Upgraded {
   /** Whether the client has logged in. */
   readonly isAdmitted: boolean;
-  /** Whether any requests are in flight. */
+  /** Whether destroying the socket could keep a response or the close frame from the client. */
   readonly isBusy: boolean;
   /** Called every second. */
   tick(): void;
-  /** Closes the connection as soon as no request is in flight. Called on shutdown. */
-  finish(): void;
+  /**
+   * Called repeatedly on shutdown. Closes the connection if the client is pausing, or else, if
+   * `isOverdue`, after the requests that have begun.
+   */
+  finish(isOverdue: boolean): void;
 }
 
 /** A route that accepts WebSockets. */

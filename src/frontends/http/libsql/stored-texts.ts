@@ -14,7 +14,8 @@ export class StoredTexts {
   /** Created lazily, since most streams store nothing. */
   #texts: Map<unknown, string> | undefined;
   #memory: HeldMemory | undefined;
-  #areEvicted = false;
+  /** Whether a text has been evicted or refused for lack of memory. */
+  areIncomplete = false;
 
   constructor(all: ClientMemory) {
     this.#all = all;
@@ -24,7 +25,7 @@ export class StoredTexts {
   get(id: unknown): string {
     const text = this.#texts?.get(id);
     if (text !== undefined) return text;
-    if (this.#areEvicted) throw memoryUsedUp();
+    if (this.areIncomplete) throw memoryUsedUp();
     throw malformed(`there is no stored SQL text with the id ${shown(id)}`);
   }
 
@@ -37,9 +38,14 @@ export class StoredTexts {
     this.#memory ??= new HeldMemory(this.#all);
     this.#memory.onEviction = () => {
       this.#texts?.clear();
-      this.#areEvicted = true;
+      this.areIncomplete = true;
     };
-    this.#memory.take(memoryOf(id, sql));
+    try {
+      this.#memory.take(memoryOf(id, sql));
+    } catch (error) {
+      this.areIncomplete = true;
+      throw error;
+    }
     this.#texts.set(id, sql);
   }
 

@@ -15,7 +15,7 @@ import { ClientSession } from '../../../forwarding/client-session.ts';
 import { lacksRoom } from '../../../forwarding/outcomes.ts';
 import { parseJson } from '../../body/json.ts';
 import { shown, sqlText } from '../../body/values.ts';
-import type { HeldMemory } from '../../held-memory.ts';
+import { type HeldMemory, memoryUsedUp } from '../../held-memory.ts';
 import { HttpError, malformed } from '../../http-error.ts';
 import { openingFor } from '../../named-database.ts';
 import { toClientError } from '../../sql/client-error.ts';
@@ -37,6 +37,8 @@ import { QueuedStream, type StreamOwner } from './queued-stream.ts';
 const maxStreams = 1024;
 /** The memory overhead of a stream, excluding its session. */
 const streamBytes = 1024;
+const abortedReason =
+  "the client's credential is no longer valid: a write in flight may or may not have happened";
 
 /** The parameters taken from the request that opened the WebSocket. */
 export interface HranaTarget {
@@ -86,6 +88,8 @@ export class HranaConnection implements MessageUser, StreamOwner {
   readonly #places: Place[] = [];
   #streamsInUse = 0;
   #isClosed = false;
+  /** Whether `tick` has found the login invalid. */
+  #hasLostAccess = false;
 
   constructor(socket: MessageSocket, target: HranaTarget, deps: LibsqlDependencies) {
     this.#socket = socket;
@@ -103,13 +107,16 @@ export class HranaConnection implements MessageUser, StreamOwner {
     return [...this.#streams.values()].some(({ session }) => session.idlesWithLock);
   }
 
+  get inTransaction(): boolean {
+    return [...this.#streams.values()].some(({ session }) => session.inTransaction);
+  }
+
   async read(bytes: Buffer, memory: HeldMemory): Promise<Reply> {
     const message = fieldsOf(await parseJson(bytes, memory), 'a message');
     if (this.#isClosed) return { response: '' };
     if (message.type === 'hello') return { response: await this.#hello(message) };
     if (message.type !== 'request') throw malformed(`unknown message type ${shown(message.type)}`);
     if (this.#identity === undefined) throw malformed('the first message must be hello');
-    if (this.closeIfAccessLost()) return { response: '' };
     const id = idIn(message, 'request_id');
     const begun = this.#begin(fieldsOf(message.request, 'a request'), this.#identity, memory);
     const response = begun
@@ -120,24 +127,32 @@ export class HranaConnection implements MessageUser, StreamOwner {
         (error) => `{"type":"response_error","request_id":${id},"error":${this.#errorJson(error)}}`,
       );
     await begun.catch(() => {});
+    // A driver keeps referring to the SQL that it has stored, until it reconnects.
+    if (this.#texts.areIncomplete)
+      this.#socket.closeAfterResponses(closeCode.later, memoryUsedUp().message);
     return { response };
   }
 
   tick(): void {
     const identity = this.#identity;
-    if (identity === undefined || this.closeIfAccessLost()) return;
-    for (const stream of this.#streams.values()) stream.followLogin(identity);
+    if (identity === undefined) return;
+    // As over HTTP, a running write has until the next tick to finish and report its outcome.
+    if (this.#hasLostAccess) this.#socket.close(closeCode.policy, abortedReason);
+    else if (this.closeIfAccessLost() !== undefined) this.#hasLostAccess = true;
+    else for (const stream of this.#streams.values()) stream.followLogin(identity);
   }
 
-  /**
-   * Closes the connection if the login is no longer valid, and returns true if so. Closing aborts
-   * all streams, so no further request runs.
-   */
-  closeIfAccessLost(): boolean {
+  closeIfAccessLost(): HttpError | undefined {
     const login = this.#login;
-    if (login === undefined || !hasNoAccess(login)) return false;
-    this.#socket.close(closeCode.policy, accessDeniedError(login).message);
-    return true;
+    if (login === undefined || !hasNoAccess(login)) return undefined;
+    const { message } = accessDeniedError(login);
+    this.#socket.closeAfterResponses(closeCode.policy, message);
+    return new HttpError(401, 'LOGIN_NEEDED', message);
+  }
+
+  inputEnded(): void {
+    // No COMMIT can arrive any more, and a running request may be waiting for the write lock.
+    for (const stream of this.#streams.values()) stream.abortAfterRequests();
   }
 
   closed(): void {
@@ -176,6 +191,8 @@ export class HranaConnection implements MessageUser, StreamOwner {
    * when the request runs.
    */
   async #begin(request: Fields, identity: Identity, memory: HeldMemory): Promise<Reply> {
+    const denied = this.closeIfAccessLost();
+    if (denied !== undefined) throw denied;
     const { type } = request;
     const done = `{"type":"${type}"}`;
     switch (type) {

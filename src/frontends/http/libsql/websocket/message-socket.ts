@@ -35,6 +35,10 @@ const loginLimits = { ms: 20_000, bytes: 128 * 1024 } as const;
  * that long.
  */
 const pingMs = 25_000;
+/** A client that is silent for this long after a response is not amid a series of requests. */
+const pauseMs = 20;
+/** How long a stopping server waits for the client to confirm the close frame. */
+const closingMs = 500;
 /** The size of a client frame's header, including its mask. */
 const frameHeadBytes = 6;
 const maxReasonBytes = 123;
@@ -44,6 +48,7 @@ export interface MessageUser {
   readonly isAdmitted: boolean;
   /** Whether other writers may be waiting for one of this client's next messages. */
   readonly idlesWithLock: boolean;
+  readonly inTransaction: boolean;
   /**
    * Handles a message. The next message is read as soon as the returned promise resolves, without
    * waiting for the response.
@@ -53,6 +58,8 @@ export interface MessageUser {
   read(message: Buffer, memory: HeldMemory): Promise<{ readonly response: Promise<Text> | Text }>;
   /** Called every second. */
   tick(): void;
+  /** Called when no more messages will be read, while earlier ones may await their responses. */
+  inputEnded(): void;
   /** Called when no more responses can be sent. */
   closed(): void;
 }
@@ -83,7 +90,10 @@ export class MessageSocket implements Upgraded {
   /** Serializes sends, so that the frames of two responses are never interleaved. */
   readonly #sends = new SerialQueue();
   #isOpen = true;
-  #isFinishing = false;
+  /** The time of the last response or the close frame. */
+  #sentAt = this.#openedAt;
+  /** Set once new messages are ignored: the close frame that follows the last response. */
+  #farewell: [code: number, reason: string] | undefined;
 
   constructor(deps: MessageSocketDependencies, userOf: (socket: MessageSocket) => MessageUser) {
     this.#deps = deps;
@@ -115,7 +125,7 @@ export class MessageSocket implements Upgraded {
   }
 
   get isBusy(): boolean {
-    return this.#isOpen && this.#pending > 0;
+    return this.#isOpen || performance.now() - this.#sentAt < closingMs;
   }
 
   /** Creates a memory account for this client. If it is evicted, the connection is terminated. */
@@ -137,8 +147,21 @@ export class MessageSocket implements Upgraded {
     this.#user.tick();
   }
 
-  finish(): void {
-    this.#isFinishing = true;
+  finish(isOverdue: boolean): void {
+    // Drivers reconnect between calls, but fail a call that crosses the close frame.
+    const isSilent = this.#pending === 0 && performance.now() - this.#sentAt > pauseMs;
+    if (isOverdue || (isSilent && !this.#user.inTransaction))
+      this.closeAfterResponses(closeCode.goingAway, 'the server is stopping');
+  }
+
+  /**
+   * Answers the messages that have arrived, ignores later ones, and closes. A request that gets no
+   * response has therefore not run.
+   */
+  closeAfterResponses(code: number, reason: string): void {
+    if (this.#farewell !== undefined) return;
+    this.#farewell = [code, reason];
+    void this.#reading.then(() => this.#user.inputEnded());
     this.#applyBackpressure();
   }
 
@@ -167,7 +190,8 @@ export class MessageSocket implements Upgraded {
   /** Closes the connection after an error that cannot be attributed to a request. */
   fail(error: unknown): void {
     if (error instanceof HttpError) {
-      const codes: Record<number, number> = { 413: closeCode.tooLarge, 503: closeCode.later };
+      const { later, policy, tooLarge } = closeCode;
+      const codes: Record<number, number> = { 401: policy, 413: tooLarge, 503: later };
       this.close(codes[error.status] ?? closeCode.protocol, error.message);
       return;
     }
@@ -198,7 +222,7 @@ export class MessageSocket implements Upgraded {
   #receive(message: Buffer, isBinary: boolean): void {
     this.#arriving.free();
     if (isBinary) this.close(closeCode.binary, 'this protocol supports only text messages');
-    if (!this.#isOpen) return;
+    if (!this.#isOpen || this.#farewell !== undefined) return;
     const memory = this.newMemory();
     try {
       memory.take(messageBytes + message.length);
@@ -231,6 +255,7 @@ export class MessageSocket implements Upgraded {
       .finally(() => {
         memory.close();
         this.#pending--;
+        this.#sentAt = performance.now();
         this.#applyBackpressure();
       });
   }
@@ -248,8 +273,7 @@ export class MessageSocket implements Upgraded {
   }
 
   #applyBackpressure(): void {
-    if (this.#isFinishing && this.#pending === 0)
-      this.close(closeCode.goingAway, 'the server is stopping');
+    if (this.#farewell !== undefined && this.#pending === 0) this.close(...this.#farewell);
     if (!this.#isOpen) return;
     const { socket, webSocket } = this.#deps;
     const isFull = this.#pending >= (this.#user.isAdmitted ? maxPending : 1);
@@ -262,6 +286,7 @@ export class MessageSocket implements Upgraded {
   #end(): void {
     if (!this.#isOpen) return;
     this.#isOpen = false;
+    this.#sentAt = performance.now();
     this.#user.closed();
   }
 }

@@ -7,8 +7,8 @@ import type { FetchedCursor } from './fetched-cursor.ts';
 
 /** The WebSocket of a stream. */
 export interface StreamOwner {
-  /** Aborts the streams if the login is no longer valid. */
-  closeIfAccessLost(): void;
+  /** If the login is no longer valid, begins to close, and returns the error for new requests. */
+  closeIfAccessLost(): Error | undefined;
   /** Counts a stream as in use until `release`, or throws a `DqliteError` if there is no room. */
   admit(identity: Identity): void;
   release(): void;
@@ -62,7 +62,8 @@ export class QueuedStream {
     // a leader, the statements pipelined behind it would run outside the transaction.
     const hasHeardAll = this.#queued === 0;
     return this.#enqueue(() => {
-      this.#owner.closeIfAccessLost();
+      const denied = this.#owner.closeIfAccessLost();
+      if (denied !== undefined) throw denied;
       if (hasHeardAll) this.session.beginRequest(this.#accepted);
       this.#changeTo(identity);
       try {
@@ -112,6 +113,12 @@ export class QueuedStream {
   abort(): void {
     this.session.abort();
     for (const cursor of this.#cursors) cursor.abort();
+  }
+
+  /** Like `abort`, but lets the queued requests finish. */
+  abortAfterRequests(): void {
+    void this.closeCursor();
+    void this.#requests.idle().then(() => this.abort());
   }
 
   /**
