@@ -23,7 +23,7 @@ const [customers, orders, shipments] = names.map((name) =>
     ...Object.fromEntries(textColumns.map((column) => [column, text(column)])),
   }),
 );
-const items = sqliteTable('items', {
+export const items = sqliteTable('items', {
   id: integer('id').primaryKey(),
   amount: integer('amount'),
   note: text('note'),

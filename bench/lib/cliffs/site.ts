@@ -58,7 +58,7 @@ export class Site {
   }
 
   /** Creates a database with a workload's tables. */
-  async create(workload: Workload): Promise<string> {
+  async create(workload: Pick<Workload, 'tables'>): Promise<string> {
     const database = `d${++this.#databases}`;
     const link = await this.link(database);
     await link.batch(workload.tables);
@@ -67,9 +67,13 @@ export class Site {
   }
 
   async link(database: string, via: InterfaceName = 'client', onFollower = false): Promise<Link> {
+    return interfaces[via](await this.target(database, onFollower));
+  }
+
+  async target(database: string, onFollower = false): Promise<Target> {
     const leader = await this.#cluster.leader();
     const { address } = this.#cluster.nodes.find((node) => onFollower && node !== leader) ?? leader;
-    return interfaces[via]({ address, database, secure: this.#secure });
+    return { address, database, secure: this.#secure };
   }
 
   subject(workload: Workload, link: Link): Subject {
