@@ -149,3 +149,7 @@ t.test('a client whose stored SQL has been evicted recovers at once', options, a
   await outcomes();
   t.strictSame(new Set(await outcomes()), new Set(['ok']));
 });
+
+t.test('a call reports what is wrong with the SQL that it has stored', options, async (t) => {
+  t.match(await outcomeOf(open(t).$client.execute('SELECT 1\0')), /has the character \\u0000/);
+});

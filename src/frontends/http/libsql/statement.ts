@@ -18,7 +18,7 @@ export interface Statement extends Bound {
  */
 export function sqlFrom(input: unknown, stored: StoredTexts): string {
   const { sql, sql_id: id } = fieldsOf(input, 'a statement');
-  return typeof sql === 'string' ? sqlText(sql) : stored.get(id);
+  return sqlText(typeof sql === 'string' ? sql : stored.get(id));
 }
 
 /** @throws HttpError */

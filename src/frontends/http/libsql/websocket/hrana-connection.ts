@@ -14,7 +14,7 @@ import type { Bound } from '../../../forwarding/bound-statement.ts';
 import { ClientSession } from '../../../forwarding/client-session.ts';
 import { lacksRoom } from '../../../forwarding/outcomes.ts';
 import { parseJson } from '../../body/json.ts';
-import { shown, sqlText } from '../../body/values.ts';
+import { shown } from '../../body/values.ts';
 import { type HeldMemory, memoryUsedUp } from '../../held-memory.ts';
 import { HttpError, malformed } from '../../http-error.ts';
 import { openingFor } from '../../named-database.ts';
@@ -216,7 +216,8 @@ export class HranaConnection implements MessageUser, StreamOwner {
         return { response: closed?.then(() => done) ?? done };
       }
       case 'store_sql':
-        this.#texts.set(idIn(request, 'sql_id'), sqlText(textOf(request.sql, 'sql')));
+        // Drivers do not wait for this response, so the text is checked when it is used.
+        this.#texts.set(idIn(request, 'sql_id'), textOf(request.sql, 'sql'));
         return { response: done };
       case 'close_sql':
         this.#texts.delete(idIn(request, 'sql_id'));
