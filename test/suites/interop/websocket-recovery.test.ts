@@ -6,6 +6,7 @@ import { renameSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
+import { pipeline } from 'node:stream';
 import t, { type Test } from 'tap';
 import { errorLines, temporaryDirectory } from '../../support/daemon.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
@@ -97,7 +98,7 @@ t.test('a stopping server serves an open transaction, and a new WebSocket', opti
   const pooled = connect(server.process.port, '127.0.0.1');
   pooled.write(`GET /health HTTP/1.1\r\nHost: ${server.address}\r\n\r\n`);
   await once(pooled, 'data');
-  const balancer = createServer((client) => client.pipe(pooled).pipe(client));
+  const balancer = createServer((client) => pipeline(client, pooled, client, () => {}));
   await once(balancer.listen(0, '127.0.0.1'), 'listening');
   t.teardown(() => void balancer.close());
   const idle = await HranaSocket.withStream(`ws://${server.address}/app`, token);
@@ -108,7 +109,8 @@ t.test('a stopping server serves an open transaction, and a new WebSocket', opti
     stopped = server.process.stop();
     await idle.closed;
     open(t, token, `127.0.0.1:${(balancer.address() as AddressInfo).port}`);
-    t.match(String(await once(pooled, 'data')), /^HTTP\/1.1 101/);
+    const handshake = await once(pooled, 'data', { signal: AbortSignal.timeout(5000) });
+    t.match(String(handshake), /^HTTP\/1.1 101/);
     await insert(tx, 'open 2');
   });
   t.equal(await outcomeOf(transaction), 'ok');
