@@ -17,7 +17,7 @@ export interface Outcomes {
  * between statements. A transaction that finds the database locked is rolled back and counted.
  */
 export async function contendingClients(site: Site) {
-  const database = await site.create({ tables: itemsTable(rowCount), operate: () => undefined });
+  const database = await site.create({ tables: itemsTable(rowCount) });
   const links = await Promise.all(Array.from({ length: clientCount }, () => site.link(database)));
   return {
     async measure(begin: string, ms: number): Promise<Outcomes> {
