@@ -195,16 +195,13 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
       await type(page, script.join(';\n'));
       await click(page, 'Run');
     };
-    /** Waits until a server has a statement with this text, and returns its connection's id. */
-    const received = async (node: Node, text: string) => {
-      const find = async () =>
-        (await cluster.status(node)).statements.find(({ sql }) => sql?.includes(text))?.id;
-      await until(
-        async () => (await find()) !== undefined,
+    const statementOn = async (node: Node, text: string) =>
+      (await cluster.status(node)).statements.find(({ sql }) => sql?.includes(text));
+    const received = (node: Node, text: string) =>
+      until(
+        async () => (await statementOn(node, text)) !== undefined,
         () => `${node.address} has received ${text}`,
       );
-      return String(await find());
-    };
     const said = () => page.getByText(/^Line \d+:/).allInnerTexts();
     await page.goto(`http://${own.address}/#/sql/shop`);
 
@@ -234,12 +231,21 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
     await start(script);
     await received(second, endless);
     await cluster.kill([second]);
-    // The console's server repeats the open transaction on the next leader.
-    const third = await cluster.leader();
-    await dqlited(['kill', await received(third, endless), '-s', third.address]);
+    // The console's server repeats the open transaction on each new leader.
+    await until(
+      async () => {
+        for (const node of cluster.running) {
+          const id = (await statementOn(node, endless))?.id;
+          if (id !== undefined)
+            await fetch(`http://${node.address}/api/sessions/${id}/kill`, { method: 'POST' });
+        }
+        return page.getByRole('alert').isVisible();
+      },
+      () => 'the repeated statement is interrupted',
+    );
     t.match(
       await page.getByRole('alert').innerText(),
-      /^Statement 4 of 5.*interrupted.*was rolled back/,
+      /^Statement 4 of 5, line 4: interrupted\. .*was rolled back/,
     );
     t.strictSame(await said(), [
       'Line 1: 1 row changed. Committed.',
