@@ -1,4 +1,3 @@
-import type { RowBatch } from '../protocol/rows.ts';
 import type { Value } from '../protocol/values.ts';
 import { jsonString } from './cells.ts';
 import { distinctNames } from './distinct-names.ts';
@@ -13,7 +12,7 @@ const arrays: JsonLayout = { ...spaced, row: ['\n  [', ']'] };
 /** The part of a printer that prints rows as JSON. */
 export abstract class JsonPrinter {
   protected readonly target: RowTarget;
-  protected abstract readonly json: JsonRows;
+  abstract readonly json: JsonRows;
 
   constructor(target: RowTarget) {
     this.target = target;
@@ -21,10 +20,6 @@ export abstract class JsonPrinter {
 
   row(values: readonly Value[]): Promise<void> {
     return writeText(this.target, this.json.row(values));
-  }
-
-  rows(batch: RowBatch<unknown>): Promise<void> {
-    return writeText(this.target, this.json.rows(batch));
   }
 
   protected names(
@@ -44,7 +39,7 @@ export abstract class JsonPrinter {
 export class ObjectsPrinter extends JsonPrinter implements RowPrinter {
   /** Each column's JSON-encoded key, including the colon. */
   readonly #keys: string[] = [];
-  protected readonly json = new JsonRows(objects, this.#keys);
+  readonly json = new JsonRows(objects, this.#keys);
 
   async begin(columns: readonly string[]): Promise<void> {
     for (const name of distinctNames(columns)) {
@@ -73,7 +68,7 @@ export class ObjectsPrinter extends JsonPrinter implements RowPrinter {
  * `rows`.
  */
 export class ArraysPrinter extends JsonPrinter implements RowPrinter {
-  protected readonly json = new JsonRows(arrays);
+  readonly json = new JsonRows(arrays);
   #hasColumns = false;
 
   async begin(columns: readonly string[]): Promise<void> {

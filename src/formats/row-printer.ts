@@ -1,5 +1,5 @@
-import type { RowBatch } from '../protocol/rows.ts';
 import type { Value } from '../protocol/values.ts';
+import type { JsonRows } from './json-rows.ts';
 
 /** The output that a `RowPrinter` writes to. */
 export interface RowTarget {
@@ -21,7 +21,7 @@ export interface RowPrinter {
   /** Prints nothing if `columns` is empty. */
   begin(columns: readonly string[]): Promise<void>;
   row(values: readonly Value[]): Promise<void>;
-  /** A faster way to call `row` for each row of a message. */
-  rows?(batch: RowBatch<unknown>): Promise<void>;
+  /** Set if the printer writes what this formats, so that `jsonOfRows` can take the place of `row`. */
+  readonly json?: JsonRows;
   end(): Promise<void>;
 }

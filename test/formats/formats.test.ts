@@ -3,6 +3,7 @@ import stringWidth from 'string-width';
 import t from 'tap';
 import { seededRandom } from '../../src/base/random.ts';
 import { bareValues, JsonRows } from '../../src/formats/json-rows.ts';
+import { jsonOfRows } from '../../src/formats/json-transcoder.ts';
 import { pieceLength } from '../../src/formats/long-text.ts';
 import { rowFormats, rowPrinter } from '../../src/formats/row-printers.ts';
 import { simpleWidth } from '../../src/formats/text-width.ts';
@@ -146,7 +147,9 @@ t.test('encoded rows give the same JSON as decoded ones', (t) => {
     const keys = names.map((name) => `${JSON.stringify(name)}:`);
     const outputOf = (batch) =>
       [new JsonRows(resultRows), new JsonRows(bare, keys)]
-        .map((json) => [...json.rows(batch), ...json.rows(batch), json.count, batch.done].join(''))
+        .map((json) =>
+          [...jsonOfRows(json, batch), ...jsonOfRows(json, batch), json.count, batch.done].join(''),
+        )
         .join();
     return outputOf(new EncodedRows(body)) !== outputOf(decoded);
   });

@@ -1,6 +1,7 @@
 import type { Writable } from 'node:stream';
 import { mayWrite, onlyReads } from '../../../base/sql-kinds.ts';
 import { type JsonLayout, JsonRows } from '../../../formats/json-rows.ts';
+import { jsonOfRows } from '../../../formats/json-transcoder.ts';
 import { enclosed, joined, type Text, writeText } from '../../../formats/long-text.ts';
 import { yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { ClientSession } from '../../forwarding/client-session.ts';
@@ -171,7 +172,7 @@ export class CursorLines implements StepRunner {
     const { signal } = this.#hurried;
     const isFull = signal.aborted && this.#response.writableLength > maxResponseBytes;
     if (isFull && !mayWrite(this.#sql)) throw responseTooLarge(maxResponseBytes);
-    const lines = rows === undefined ? '' : new JsonRows(rowLines).rows(rows);
+    const lines = rows === undefined ? '' : jsonOfRows(new JsonRows(rowLines), rows);
     await writeText({ write: (piece) => this.#write(piece) }, joined([head, lines], ''));
   }
 

@@ -1,4 +1,5 @@
 import { around, type JsonLayout, JsonRows } from '../../../formats/json-rows.ts';
+import { jsonOfRows } from '../../../formats/json-transcoder.ts';
 import { enclosed, joined, type Text, writeText } from '../../../formats/long-text.ts';
 import { yieldIfSliceExpired } from '../../../runtime/slices/time-slice.ts';
 import type { Ran, Rows, RowsReader } from '../../forwarding/wire-session.ts';
@@ -60,7 +61,7 @@ export class ResultText implements RowsReader {
     if (!this.#wantsRows) this.#rows.count += rows.rows.length;
     const isFirst = this.#pieces.length === 0;
     const head = isFirst ? enclosed('{"cols":', columnsText(rows), ',"rows":[') : '';
-    const text = this.#wantsRows ? joined([head, this.#rows.rows(rows)], '') : head;
+    const text = this.#wantsRows ? joined([head, jsonOfRows(this.#rows, rows)], '') : head;
     if (typeof text === 'string') return this.#add(text);
     return writeText({ write: async (piece) => this.#add(piece) }, text);
   }

@@ -2,7 +2,8 @@ import { jsonText } from '../../../base/json.ts';
 import { jsonOf } from '../../../formats/cells.ts';
 import { JsonPrinter } from '../../../formats/json-printers.ts';
 import { bareValues, type JsonLayout, JsonRows } from '../../../formats/json-rows.ts';
-import { enclosed } from '../../../formats/long-text.ts';
+import { jsonOfRows } from '../../../formats/json-transcoder.ts';
+import { enclosed, writeText } from '../../../formats/long-text.ts';
 import {
   type RowFormat,
   type RowPrinter,
@@ -57,7 +58,8 @@ class RowsOrCounts implements ResultPrinter {
   }
 
   async rows(batch: Rows): Promise<void> {
-    if (this.#rows.rows !== undefined) await this.#rows.rows(batch);
+    const { json } = this.#rows;
+    if (json !== undefined) await writeText(this.#target, jsonOfRows(json, batch));
     else for (const row of batch.rows) await this.#rows.row(row);
   }
 
@@ -98,13 +100,17 @@ const libsqlRows: JsonLayout = {
 };
 
 class LibsqlPrinter extends JsonPrinter implements ResultPrinter {
-  protected readonly json = new JsonRows(libsqlRows);
+  readonly json = new JsonRows(libsqlRows);
   readonly #startedAt = performance.now();
   #hasBegun = false;
 
   begin(columns: readonly string[]): Promise<void> {
     this.#hasBegun = true;
     return this.names('{"results":{"columns":[', columns, ',', '],"rows":[');
+  }
+
+  rows(batch: Rows): Promise<void> {
+    return writeText(this.target, jsonOfRows(this.json, batch));
   }
 
   async end(ran: Ran): Promise<void> {
