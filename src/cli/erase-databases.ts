@@ -6,7 +6,7 @@ import {
 } from '../archive/erasure/acceptance.ts';
 import {
   type ArchivedDatabase,
-  type FoundTenure,
+  type FoundLifetime,
   findDatabases,
   linkedWith,
   type State,
@@ -107,10 +107,10 @@ export async function eraseDatabases(
           `any data from before a rename to ${quotedNames([one])}, whose creation the archive does not show`,
       ),
     ];
-    const found = chosen.flatMap(({ scratches, tenures }) => [...tenures, ...scratches]);
+    const found = chosen.flatMap(({ scratches, lifetimes }) => [...lifetimes, ...scratches]);
     const scratch = found.find(({ state }) => state === 'live');
     if (scratch !== undefined) {
-      const command = `dqlited database drop ${shellWord(textOfName(scratch.tenure.name))}`;
+      const command = `dqlited database drop ${shellWord(textOfName(scratch.lifetime.name))}`;
       throw refusal(`an import has left a copy: run \`${command}\``);
     }
     if (found.some(({ state }) => state !== 'erased')) {
@@ -148,10 +148,10 @@ export async function eraseDatabases(
 /** Returns the databases that first appear after a part of the archive that cannot be read. */
 async function withUnknownOrigin(archive: Archive, chosen: readonly Listed[]): Promise<Listed[]> {
   const [{ fromMs = Number.POSITIVE_INFINITY } = {}] = await restorableRanges(archive);
-  return chosen.filter(({ tenures }) => {
-    const { isOriginUnclear, tenure } = tenures[0] as FoundTenure;
-    const isCreationSeen = tenures.some((one) => one.tenure.isCreated);
-    return isOriginUnclear || (!isCreationSeen && tenure.seenMs > fromMs);
+  return chosen.filter(({ lifetimes }) => {
+    const { isOriginUnclear, lifetime } = lifetimes[0] as FoundLifetime;
+    const isCreationSeen = lifetimes.some((one) => one.lifetime.isCreated);
+    return isOriginUnclear || (!isCreationSeen && lifetime.seenMs > fromMs);
   });
 }
 
@@ -169,11 +169,11 @@ function oldVersionsIn({ cluster }: Archive): string {
 }
 
 function listedOf(database: ArchivedDatabase): Listed {
-  const last = database.tenures.at(-1) as FoundTenure;
-  const { state, tenure } = database.tenures.findLast((one) => one.state !== 'erased') ?? last;
-  const newName = tenure.renames?.find(({ from }) => from === database.name)?.to ?? '';
+  const last = database.lifetimes.at(-1) as FoundLifetime;
+  const { state, lifetime } = database.lifetimes.findLast((one) => one.state !== 'erased') ?? last;
+  const newName = lifetime.renames?.find(({ from }) => from === database.name)?.to ?? '';
   // All databases that outlast a timeline have the same `until`.
-  const index = last.tenure.untilMs === undefined ? last.tenure.seen : last.tenure.until;
+  const index = last.lifetime.untilMs === undefined ? last.lifetime.seen : last.lifetime.until;
   const id = textOfId({ timeline: numberOf(last.timeline.name), index });
   return {
     ...database,
@@ -184,9 +184,9 @@ function listedOf(database: ArchivedDatabase): Listed {
 }
 
 function tableOf(listed: readonly Listed[], pending: readonly string[]): string {
-  const rows = listed.map(({ id, name, newName, state, tenures }) => {
-    const [first, last] = [tenures[0], tenures.at(-1)] as [FoundTenure, FoundTenure];
-    const [{ isCreated, seenMs }, { untilMs }] = [first.tenure, last.tenure];
+  const rows = listed.map(({ id, name, newName, state, lifetimes }) => {
+    const [first, last] = [lifetimes[0], lifetimes.at(-1)] as [FoundLifetime, FoundLifetime];
+    const [{ isCreated, seenMs }, { untilMs }] = [first.lifetime, last.lifetime];
     const ended =
       state === 'live' || seenMs === 0 ? '' : `after timeline ${numberOf(last.timeline.name)}`;
     const isErasing = state === 'erased' && pending.includes(textOfName(name));
@@ -317,11 +317,11 @@ async function confirmErasing(
 /** Finishes these erasures, and any other that is pending. */
 async function removeBytes(
   archive: Archive,
-  found: readonly FoundTenure[],
+  found: readonly FoundLifetime[],
   terminal: Terminal,
   progress: StepProgress,
 ): Promise<void> {
-  const names = new Set(found.map(({ tenure }) => tenure.name));
+  const names = new Set(found.map(({ lifetime }) => lifetime.name));
   const isDue = (one: StoredErasure): boolean =>
     isPending(one) || one.tenures.some(({ name }) => names.has(name));
   return finishErasures(archive, await archive.timelines(), isDue, {

@@ -171,7 +171,7 @@ export class ArchivedCommits {
     }
     if (exists !== false || newest.index > 0) return;
     const { database } = this.#source;
-    if ((await this.#archive.erasedTenures(nameOfText(database))).length === 0)
+    if ((await this.#archive.erasedLifetimes(nameOfText(database))).length === 0)
       throw noDatabase(database);
     throw new UsageError(`the database "${database}" has been erased from the archive`);
   }

@@ -3,7 +3,7 @@ import type { RowFile } from './row-file.ts';
 import { RowMap } from './row-map.ts';
 
 /** A period in which one row had a key: in the versions after the commits `from` to `to`. */
-export interface Tenure {
+export interface HoldingPeriod {
   /** The identity of the row. */
   readonly row: string;
   readonly from: number;
@@ -20,7 +20,7 @@ export class KeyHolders {
   /** True once a row has taken a key that a row has had before. */
   hasReuse = false;
   readonly #handovers: RowMap;
-  readonly #cache = new LRUCache<string, Tenure[]>({ max: maxCachedKeys });
+  readonly #cache = new LRUCache<string, HoldingPeriod[]>({ max: maxCachedKeys });
 
   constructor(file: RowFile) {
     this.#handovers = new RowMap(file);
@@ -43,25 +43,25 @@ export class KeyHolders {
   }
 
   /** Lists the periods, newest first. There are none if no row has taken or left the key. */
-  tenuresOf(key: string): readonly Tenure[] {
-    let tenures = this.#cache.get(key);
-    if (tenures !== undefined) return tenures;
-    tenures = [];
+  periodsOf(key: string): readonly HoldingPeriod[] {
+    let periods = this.#cache.get(key);
+    if (periods !== undefined) return periods;
+    periods = [];
     let to = Number.POSITIVE_INFINITY;
     for (let number = this.#handovers.find(key) ?? -1; number >= 0; ) {
       const [commit, previous, leftBy, takenBy] = this.#handovers.at(number) as Handover;
-      if (takenBy !== null) tenures.push({ row: takenBy, from: commit, to });
+      if (takenBy !== null) periods.push({ row: takenBy, from: commit, to });
       [number, to] = [previous, commit - 1];
-      if (previous < 0 && leftBy !== null) tenures.push({ row: leftBy, from: 0, to });
+      if (previous < 0 && leftBy !== null) periods.push({ row: leftBy, from: 0, to });
     }
-    this.#cache.set(key, tenures);
-    return tenures;
+    this.#cache.set(key, periods);
+    return periods;
   }
 
   /** Lists the rows that had the key after any of these commits. */
   rowsBetween(key: string, from: number, to = from): string[] {
-    return this.tenuresOf(key)
-      .filter((tenure) => tenure.from <= to && from <= tenure.to)
+    return this.periodsOf(key)
+      .filter((period) => period.from <= to && from <= period.to)
       .map(({ row }) => row);
   }
 }

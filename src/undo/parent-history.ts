@@ -146,7 +146,7 @@ export class ParentHistory {
     function* rows(): Generator<Row> {
       for (const row of rowsOf(pages, child)) {
         const parentKey = reader.of(row.new, row.columns);
-        if (parentKey === undefined || holders.tenuresOf(parentKey).length < 2) continue;
+        if (parentKey === undefined || holders.periodsOf(parentKey).length < 2) continue;
         const id = key.length > 0 ? key.map((at) => row.new?.[at] ?? null) : [rowidOf(row)];
         yield [...id, ...reader.valuesOf(row.new, row.columns)];
       }
@@ -226,7 +226,7 @@ export class ParentHistory {
       const until = change.commit - 1;
       const since = change.isFirst ? Math.min(Number(written), until) : until;
       if (row === undefined || !this.#isStranger(String(row), key, since, until)) continue;
-      const reusedIn = nameOf(this.#holders.tenuresOf(key)[0]?.from ?? 0);
+      const reusedIn = nameOf(this.#holders.periodsOf(key)[0]?.from ?? 0);
       const has = Object.values(this.#doubted).some((keys) => keys.get(key)) ? 'may have' : 'has';
       const reason = `the id of its parent row in ${this.key.parent} ${has} been reused`;
       children.dispute(change, `${reason} (commit ${reusedIn})`);
@@ -236,7 +236,7 @@ export class ParentHistory {
   /** Returns the key that the reversal of a change writes, if more than one parent has had it. */
   #reusedKeyOf(change: NetChange, reader: KeyReader): string | undefined {
     const key = reader.restoredBy(change);
-    return key !== undefined && this.#holders.tenuresOf(key).length > 1 ? key : undefined;
+    return key !== undefined && this.#holders.periodsOf(key).length > 1 ? key : undefined;
   }
 
   /** Returns whether a child that referred to `key` in this period had only other parents than `row`. */

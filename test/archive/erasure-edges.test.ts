@@ -155,7 +155,7 @@ t.test('in a directory', async (t) => {
     const atOnce = await store.copy(t);
     t.match(await eraseIn(atOnce, 'acme'), asksFor('"pilot", "trial"'));
     t.match(await eraseIn(atOnce, 'acme', 'pilot'), asksFor('"trial"'));
-    t.strictSame(await (await atOnce.archive()).erasedTenures('acme'), []);
+    t.strictSame(await (await atOnce.archive()).erasedLifetimes('acme'), []);
     t.match(await eraseIn(atOnce, 'acme', 'pilot', 'trial'), isClean);
     t.strictSame(await atOnce.holdersOf(marker), []);
     t.equal(await restored(atOnce, ...twin.flags), twin.marker);

@@ -25,7 +25,7 @@ const application = join(import.meta.dirname, 'exclusive-app.py');
 t.setTimeout(600_000 + rounds * 60_000);
 
 /** One run of the program. */
-interface Tenure {
+interface Holder {
   readonly instance: Instance;
   readonly name: string;
   readonly pid: number;
@@ -36,11 +36,11 @@ interface Tenure {
   readonly first: number;
 }
 
-const tenures: Tenure[] = [];
+const holders: Holder[] = [];
 const stored: { readonly name: string; readonly stored: number }[] = [];
 const stale: string[] = [];
 /** The programs that were frozen along with their supervisor, and so outlived their lease. */
-const suspended = new Set<Tenure>();
+const suspended = new Set<Holder>();
 
 /** A machine with one `dqlited run`. */
 class Instance {
@@ -78,7 +78,7 @@ class Instance {
     this.launcher = launcher;
     createInterface({ input: launcher.stdout }).on('line', (line) => {
       const event = JSON.parse(line);
-      if ('pid' in event) tenures.push({ ...event, instance: this });
+      if ('pid' in event) holders.push({ ...event, instance: this });
       if ('stored' in event) stored.push(event);
       if ('stale' in event) stale.push(line);
     });
@@ -100,10 +100,10 @@ class Instance {
 /** Injects a fault, and returns the function that ends it. */
 type Fault<Target> = (target: Target) => Promise<() => unknown>;
 
-const holderFaults: Record<string, Fault<Tenure>> = {
-  async suspended(tenure) {
-    const processes = [tenure.pid, tenure.instance.launcher.pid, tenure.supervisor];
-    suspended.add(tenure);
+const holderFaults: Record<string, Fault<Holder>> = {
+  async suspended(holder) {
+    const processes = [holder.pid, holder.instance.launcher.pid, holder.supervisor];
+    suspended.add(holder);
     for (const pid of processes) signal(pid, 'SIGSTOP');
     // The program wakes first, so nothing but the extension and the servers can stop it.
     return async () => {
@@ -165,7 +165,7 @@ t.test(`${rounds} rounds with seed ${seed}`, { skip: namespacesMissing() ?? fals
   const untilBothWrite = async () => {
     const from = stored.length;
     const hasWritten = (who = '?') => stored.slice(from).some(({ name }) => name.startsWith(who));
-    await eventually(() => hasWritten(tenures.at(-1)?.name) && hasWritten('job'), 'commits');
+    await eventually(() => hasWritten(holders.at(-1)?.name) && hasWritten('job'), 'commits');
   };
 
   const handoversMs: number[] = [];
@@ -177,10 +177,10 @@ t.test(`${rounds} rounds with seed ${seed}`, { skip: namespacesMissing() ?? fals
     const [ofHolder, strikeHolder] = Object.entries(holderFaults)[round % 5] ?? [];
     const [ofLeader, strikeLeader] = Object.entries(leaderFaults(hosts))[(round + 3) % 4] ?? [];
     const address = await new Cluster(hosts.addresses).leader();
-    const tenure = tenures.at(-1) as Tenure;
-    const successor = instances[instances[0] === tenure.instance ? 1 : 0];
+    const holder = holders.at(-1) as Holder;
+    const successor = instances[instances[0] === holder.instance ? 1 : 0];
     const struckAt = performance.now();
-    const cures = [await strikeHolder?.(tenure)];
+    const cures = [await strikeHolder?.(holder)];
     try {
       // A leader's failure delays the handover most if it comes before the holder's silence is
       // logged, or just before the lease expires.
@@ -191,12 +191,12 @@ t.test(`${rounds} rounds with seed ${seed}`, { skip: namespacesMissing() ?? fals
         await strikeLeader?.(hosts.hosts.find((host) => host.address === address) as Host),
       );
       if (strikeHolder !== undefined) {
-        await eventually(() => successor.startedAt > tenure.instance.startedAt, 'a handover');
+        await eventually(() => successor.startedAt > holder.instance.startedAt, 'a handover');
         const ms = Math.round(successor.startedAt - struckAt);
         handoversMs.push(ms);
         const what = `holder ${ofHolder}, leader ${ofLeader ?? 'well'} ${laterMs} ms later`;
         t.ok(ms <= leaseMs + 2000, `${what}: ${ms} ms`, { log: successor.log });
-        await eventually(() => tenures.at(-1)?.instance === successor, 'the successor runs');
+        await eventually(() => holders.at(-1)?.instance === successor, 'the successor runs');
       }
       await untilBothWrite();
     } finally {
@@ -215,17 +215,17 @@ t.test(`${rounds} rounds with seed ${seed}`, { skip: namespacesMissing() ?? fals
     'no lost commit',
   );
   t.strictSame(stale, [], 'no stale read');
-  const late = tenures.flatMap((tenure, at) =>
-    [...writers].filter(([n, name]) => name === tenure.name && n > (tenures[at + 1]?.first ?? n)),
+  const late = holders.flatMap((holder, at) =>
+    [...writers].filter(([n, name]) => name === holder.name && n > (holders[at + 1]?.first ?? n)),
   );
   t.strictSame(late, [], 'no commit of a former holder after its successor has started');
-  const overlaps = tenures.filter(({ isAlone }, at) => !isAlone && !suspended.has(tenures[at - 1]));
+  const overlaps = holders.filter(({ isAlone }, at) => !isAlone && !suspended.has(holders[at - 1]));
   t.strictSame(
     overlaps.map(({ name }) => name),
     [],
     'a program is gone before its successor starts',
   );
   t.comment(
-    `told: ${stored.length} commits, ${tenures.length} starts, the slowest handover took ${Math.max(...handoversMs)} ms`,
+    `told: ${stored.length} commits, ${holders.length} starts, the slowest handover took ${Math.max(...handoversMs)} ms`,
   );
 });

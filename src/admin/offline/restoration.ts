@@ -105,7 +105,7 @@ async function finishedFile(result: Result, database: string): Promise<string> {
     found.finish();
     return found.path;
   }
-  const erased = await result.archive.erasedTenures(name);
+  const erased = await result.archive.erasedLifetimes(name);
   const erasure = new UsageError(`the database "${database}" has been erased from the archive`);
   const isHidden = ({ from, timeline, until, untilMs = 0 }: (typeof erased)[number]): boolean =>
     untilMs === result.lastCommitMs ||

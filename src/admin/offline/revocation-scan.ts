@@ -98,7 +98,7 @@ export async function scanForRevocations(
   }
   await scan.readToEnd();
   // The scan cannot see an erased database, which is lost with the restore all the same.
-  for (const { isCreated, name, seenMs, until } of (await source.timeline.filter()).tenures) {
+  for (const { isCreated, name, seenMs, until } of (await source.timeline.filter()).lifetimes) {
     const isLater = seenMs >= laterMs && (isCreated || !start.names.includes(name));
     if (restored ? until > restored.index : isLater) findings.created.add(name);
   }

@@ -5,7 +5,7 @@ import type { Archive } from '../format/archive.ts';
 import { type Holder, holderOf } from '../format/holder.ts';
 import { draftsOf, indexInId, isPending, numberOf } from '../format/names.ts';
 import type { Timeline } from '../format/timeline.ts';
-import type { FoundTenure } from './archived-databases.ts';
+import type { FoundLifetime } from './archived-databases.ts';
 
 /** @throws Failure if the writer is starting a timeline, which would miss an erasure */
 export async function refuseIfStarting(archive: Archive): Promise<void> {
@@ -23,13 +23,13 @@ export async function refuseIfStarting(archive: Archive): Promise<void> {
 }
 
 /**
- * Makes the erasure of these tenures take effect, in all timelines or in none. Each timeline needs a
+ * Makes the erasure of these lifetimes take effect, in all timelines or in none. Each timeline needs a
  * record under its own key, so readers ignore the records until the last step removes their draft.
  */
 export async function acceptErasure(
   archive: Archive,
   timelines: readonly Timeline[],
-  found: readonly FoundTenure[],
+  found: readonly FoundLifetime[],
 ): Promise<void> {
   const [acceptedMs, draft] = [Date.now(), randomBytes(8).toString('hex')];
   const draftName = `${draftsOf(archive.cluster)}/${draft}`;
@@ -43,19 +43,19 @@ export async function acceptErasure(
   }
   for (const timeline of timelines) {
     const own = found.filter((one) => one.timeline === timeline && one.state !== 'erased');
-    const tenures = [...new Set(own)].map(({ tenure }) => tenure);
-    if (tenures.length === 0) continue;
+    const lifetimes = [...new Set(own)].map(({ lifetime }) => lifetime);
+    if (lifetimes.length === 0) continue;
     const key = archive.keyring.find(await timeline.keyInUse());
-    await timeline.withKey(key).writeErasure({ acceptedMs, tenures, abandoned }, draft);
+    await timeline.withKey(key).writeErasure({ acceptedMs, tenures: lifetimes, abandoned }, draft);
   }
   await archive.store.remove(draftName);
 }
 
-/** @throws Failure if one of `timelines` has begun since the scan, early enough to hold these tenures */
+/** @throws Failure if one of `timelines` has begun since the scan, early enough to hold these lifetimes */
 export async function refuseIfRepeated(
   timelines: readonly Timeline[],
   scanned: readonly Timeline[],
-  found: readonly FoundTenure[],
+  found: readonly FoundLifetime[],
 ): Promise<void> {
   const newest = scanned.at(-1) as Timeline;
   for (const timeline of timelines.filter(({ name }) => name > newest.name)) {
@@ -67,14 +67,14 @@ export async function refuseIfRepeated(
 }
 
 /**
- * Reads the records of these tenures back. The empty mount point of a file system that has been
+ * Reads the records of these lifetimes back. The empty mount point of a file system that has been
  * unmounted would otherwise pass for an archive with nothing left.
- * @param before the lease when the tenures were found
+ * @param before the lease when the lifetimes were found
  * @throws Failure unless the same archive is still there, and records each erasure as done
  */
 export async function confirmErasure(
   archive: Archive,
-  found: readonly FoundTenure[],
+  found: readonly FoundLifetime[],
   before: Holder | undefined,
 ): Promise<void> {
   const holder = await holderOf(archive);
@@ -85,18 +85,18 @@ export async function confirmErasure(
     for (const { tenures } of (await timeline.erasures()).filter((one) => !isPending(one)))
       for (const { name, until } of tenures) done.add(`${timeline.name} ${until} ${name}`);
   }
-  const isDone = ({ tenure, timeline }: FoundTenure): boolean =>
-    done.has(`${timeline.name} ${tenure.until} ${tenure.name}`);
+  const isDone = ({ lifetime, timeline }: FoundLifetime): boolean =>
+    done.has(`${timeline.name} ${lifetime.until} ${lifetime.name}`);
   if (isSame && found.every(isDone)) return;
   throw new Failure(
     'the archive lacks the record of this erasure, so the data may remain: check that the archive is mounted, and run the command again',
   );
 }
 
-/** Returns the index from which on a timeline has none of these tenures. */
-function endOf(found: readonly FoundTenure[], timeline: Timeline): number {
+/** Returns the index from which on a timeline has none of these lifetimes. */
+function endOf(found: readonly FoundLifetime[], timeline: Timeline): number {
   const own = found.filter((one) => one.timeline === timeline);
-  return own.reduce((last, { tenure }) => Math.max(last, tenure.until), 0);
+  return own.reduce((last, { lifetime }) => Math.max(last, lifetime.until), 0);
 }
 
 /** Returns the lowest log index of which a timeline holds anything. */

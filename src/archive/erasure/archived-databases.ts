@@ -3,7 +3,7 @@ import { Failure, UsageError } from '../../base/errors.ts';
 import type { Index } from '../../base/ids.ts';
 import { unknownKey } from '../../protocol/backup.ts';
 import { importScratchOf } from '../../protocol/internal-files.ts';
-import type { Tenure } from '../format/erasure.ts';
+import type { ArchivedLifetime } from '../format/erasure.ts';
 import { numberOf } from '../format/names.ts';
 import { Unreadable } from '../format/packing.ts';
 import type { Timeline } from '../format/timeline.ts';
@@ -13,14 +13,14 @@ import { type Creation, findRenames, isRenameOf, mayCopy } from './renames.ts';
 
 /**
  * `unclear`: the archive does not show whether the database was dropped or renamed.
- * `unknown`: only a damaged object could hold it. Its tenure is empty.
+ * `unknown`: only a damaged object could hold it. Its lifetime is empty.
  */
 export type State = 'live' | 'dropped' | 'renamed' | 'unclear' | 'unknown' | 'erased';
 
-/** A tenure, as found in an archive. */
-export interface FoundTenure {
+/** A lifetime, as found in an archive. */
+export interface FoundLifetime {
   readonly timeline: Timeline;
-  readonly tenure: Tenure;
+  readonly lifetime: ArchivedLifetime;
   state: State;
   /** Set if it may be the renamed copy of a database that the archive cannot restore. */
   isOriginUnclear?: boolean;
@@ -31,9 +31,9 @@ export interface ArchivedDatabase {
   /** Decoded as Latin-1. */
   readonly name: string;
   /** One for each timeline that has it, oldest first. */
-  readonly tenures: FoundTenure[];
+  readonly lifetimes: FoundLifetime[];
   /** The databases in which its imports were prepared. */
-  readonly scratches: FoundTenure[];
+  readonly scratches: FoundLifetime[];
 }
 
 /**
@@ -53,7 +53,7 @@ export async function findDatabases(
   const named = all.filter(({ name }) => names.includes(name));
   const found = [...named, ...linkedWith(named, all, ['from', 'to'])];
   const missing = found
-    .flatMap(({ tenures }) => tenures.flatMap(({ tenure }) => tenure.renames ?? []))
+    .flatMap(({ lifetimes }) => lifetimes.flatMap(({ lifetime }) => lifetime.renames ?? []))
     .flatMap(({ from, to }) => [from, to])
     .filter((name) => !known.has(name));
   if (missing.length === 0) return all.filter((one) => found.includes(one));
@@ -67,13 +67,15 @@ export function linkedWith<T extends ArchivedDatabase>(
   ends: readonly ('from' | 'to')[],
 ): T[] {
   const [reached, linked] = [new Set(start), new Set<T>()];
-  for (const { name, tenures } of reached) {
-    for (const { tenure, timeline } of tenures) {
-      for (const rename of tenure.renames ?? []) {
+  for (const { name, lifetimes } of reached) {
+    for (const { lifetime, timeline } of lifetimes) {
+      for (const rename of lifetime.renames ?? []) {
         if (!ends.some((end) => rename[end] !== name)) continue;
-        const isPartner = (one: FoundTenure): boolean =>
-          one.timeline === timeline && one.tenure.name !== name && isRenameOf(one.tenure, rename);
-        const partner = all.find((one) => one.tenures.some(isPartner));
+        const isPartner = (one: FoundLifetime): boolean =>
+          one.timeline === timeline &&
+          one.lifetime.name !== name &&
+          isRenameOf(one.lifetime, rename);
+        const partner = all.find((one) => one.lifetimes.some(isPartner));
         if (partner !== undefined) for (const set of [reached, linked]) set.add(partner);
       }
     }
@@ -88,15 +90,15 @@ async function databasesNamed(
   clock: Clock,
 ): Promise<ArchivedDatabase[]> {
   const databases: ArchivedDatabase[] = [];
-  const owners = new Map<FoundTenure, ArchivedDatabase>();
+  const owners = new Map<FoundLifetime, ArchivedDatabase>();
   /** By name, the imports that no database has followed yet. */
-  const strays = new Map(names.map((name): [string, FoundTenure[]] => [name, []]));
+  const strays = new Map(names.map((name): [string, FoundLifetime[]] => [name, []]));
   const withImports = [...names, ...names.map(importScratchOf)];
   let previous: Findings | undefined;
   let damaged: Timeline | undefined;
   for (const timeline of timelines) {
     const lastState = timeline === timelines.at(-1) ? 'live' : 'unclear';
-    const findings = await tenuresIn(timeline, withImports, lastState, clock);
+    const findings = await lifetimesIn(timeline, withImports, lastState, clock);
     const { found, hasDamage } = findings;
     if (hasDamage) damaged = timeline;
     for (const name of names) {
@@ -104,18 +106,18 @@ async function databasesNamed(
       for (const one of own) {
         const earlier = previous?.found
           .get(name)
-          ?.find(({ tenure }) => continues(one.tenure, tenure));
-        const database = (earlier && owners.get(earlier)) ?? { name, tenures: [], scratches: [] };
+          ?.find(({ lifetime }) => continues(one.lifetime, lifetime));
+        const database = (earlier && owners.get(earlier)) ?? { name, lifetimes: [], scratches: [] };
         if (earlier === undefined) {
           databases.push(database);
           database.scratches.push(...(strays.get(name)?.splice(0) ?? []));
         }
-        database.tenures.push(one);
+        database.lifetimes.push(one);
         owners.set(one, database);
       }
       for (const scratch of found.get(importScratchOf(name)) ?? []) {
         // An import precedes the database that it creates.
-        const target = own.find(({ tenure }) => scratch.tenure.seen < tenure.until);
+        const target = own.find(({ lifetime }) => scratch.lifetime.seen < lifetime.until);
         (target ? owners.get(target)?.scratches : strays.get(name))?.push(scratch);
       }
     }
@@ -126,29 +128,29 @@ async function databasesNamed(
     const last = databases.findLast((one) => one.name === name);
     if (last !== undefined) last.scratches.push(...unfinished);
     else if (unfinished.length > 0 && unfinished.every(({ state }) => state !== 'live'))
-      databases.push({ name, tenures: unfinished, scratches: [] });
+      databases.push({ name, lifetimes: unfinished, scratches: [] });
   }
   for (const last of previous?.isEndKnown
     ? []
-    : databases.flatMap(({ tenures }) => tenures.slice(-1))) {
+    : databases.flatMap(({ lifetimes }) => lifetimes.slice(-1))) {
     // Damage hides the newest state, so a database that has outlasted a timeline may be part of it.
-    if (last.state === 'unclear' && last.tenure.untilMs === undefined) last.state = 'live';
+    if (last.state === 'unclear' && last.lifetime.untilMs === undefined) last.state = 'live';
   }
   if (damaged === undefined) return databases;
   const none = 0 as Index;
   for (const name of names.filter((one) => !databases.some(({ name }) => name === one))) {
-    const tenure = { name, from: none, seen: none, seenMs: 0, isCreated: false, until: none };
+    const lifetime = { name, from: none, seen: none, seenMs: 0, isCreated: false, until: none };
     databases.push({
       name,
-      tenures: [{ timeline: damaged, tenure, state: 'unknown' }],
+      lifetimes: [{ timeline: damaged, lifetime, state: 'unknown' }],
       scratches: [],
     });
   }
   return databases;
 }
 
-/** Returns true if a tenure and one of the previous timeline belong to the same database. */
-function continues(later: Tenure, earlier: Tenure): boolean {
+/** Returns true if a lifetime and one of the previous timeline belong to the same database. */
+function continues(later: ArchivedLifetime, earlier: ArchivedLifetime): boolean {
   if (later.isCreated && earlier.isCreated)
     return later.seen === earlier.seen && later.seenMs === earlier.seenMs;
   if (later.isCreated) return earlier.from <= later.seen && later.seen <= earlier.seen;
@@ -158,15 +160,15 @@ function continues(later: Tenure, earlier: Tenure): boolean {
 
 /** What one timeline shows. */
 interface Findings {
-  /** The tenures of each name, oldest first. */
-  readonly found: Map<string, FoundTenure[]>;
+  /** The lifetimes of each name, oldest first. */
+  readonly found: Map<string, FoundLifetime[]>;
   readonly hasDamage: boolean;
   /** Whether the scan could follow the log to the end, without a hole since the last snapshot. */
   readonly isEndKnown: boolean;
 }
 
 /** @param lastState the state of the databases that outlast the timeline */
-async function tenuresIn(
+async function lifetimesIn(
   timeline: Timeline,
   names: readonly string[],
   lastState: State,
@@ -178,23 +180,27 @@ async function tenuresIn(
     );
   }
   const filter = await timeline.currentFilter();
-  const erased = (tenure: Tenure): FoundTenure => ({ timeline, tenure, state: 'erased' });
+  const erased = (lifetime: ArchivedLifetime): FoundLifetime => ({
+    timeline,
+    lifetime,
+    state: 'erased',
+  });
   const found = new Map(names.map((name) => [name, filter.of(name).map(erased)]));
   const creations: Creation[] = [];
-  /** The tenures that have begun, and not ended yet. */
-  const open = new Map<string, Omit<Tenure, 'until'>>();
-  /** The tenures of all other names. */
-  const others: FoundTenure[] = [];
+  /** The lifetimes that have begun, and not ended yet. */
+  const open = new Map<string, Omit<ArchivedLifetime, 'until'>>();
+  /** The lifetimes of all other names. */
+  const others: FoundLifetime[] = [];
   let hasDamage = await timeline.hasDamaged();
   const end = (name: string, state: State, until: Index, untilMs?: number): void => {
     const begun = open.get(name);
     if (begun)
-      (found.get(name) ?? others).push({ timeline, tenure: { ...begun, until, untilMs }, state });
+      (found.get(name) ?? others).push({ timeline, lifetime: { ...begun, until, untilMs }, state });
     open.delete(name);
   };
   const begin = (name: string, { index, timeMs }: Boundary, isCreated: boolean): void => {
     if (isCreated) creations.push({ name, index, timeMs });
-    const ends = found.get(name)?.map(({ tenure }) => tenure.until) ?? [];
+    const ends = found.get(name)?.map(({ lifetime }) => lifetime.until) ?? [];
     const from = (Math.max(-1, ...ends.filter((until) => until < index)) + 1) as Index;
     open.set(name, { name, from, seen: index, seenMs: timeMs, isCreated });
   };
@@ -216,22 +222,24 @@ async function tenuresIn(
   await scan.readToEnd();
   const until = (Math.max(scan.index, (await spansOf(timeline)).at(-1)?.last ?? 0) + 1) as Index;
   for (const name of open.keys()) end(name, lastState, until);
-  for (const all of found.values()) all.sort((a, b) => a.tenure.until - b.tenure.until);
+  for (const all of found.values()) all.sort((a, b) => a.lifetime.until - b.lifetime.until);
   const own = [...found.values()].flat().filter(({ state }) => state !== 'erased');
   const ownCreations = creations.filter(({ name }) => found.has(name));
-  const origins = others.filter(({ tenure }) => ownCreations.some((one) => mayCopy(one, tenure)));
+  const origins = others.filter(({ lifetime }) =>
+    ownCreations.some((one) => mayCopy(one, lifetime)),
+  );
   const dropped = [...own, ...origins].filter(({ state }) => state === 'dropped');
-  const tenures = dropped.map(({ tenure }) => tenure);
-  const inferred = await findRenames(timeline, tenures, creations, clock);
-  const recorded = filter.tenures.flatMap(({ renames = [] }) => renames);
+  const lifetimes = dropped.map(({ lifetime }) => lifetime);
+  const inferred = await findRenames(timeline, lifetimes, creations, clock);
+  const recorded = filter.lifetimes.flatMap(({ renames = [] }) => renames);
   const renames = [...recorded, ...inferred.values()].filter((one) => one !== null);
-  const unclear = tenures.filter((one) => inferred.get(one) === null);
+  const unclear = lifetimes.filter((one) => inferred.get(one) === null);
   for (const one of own) {
-    const { name, seen: index, seenMs: timeMs } = one.tenure;
-    one.tenure.renames = renames.filter((rename) => isRenameOf(one.tenure, rename));
+    const { name, seen: index, seenMs: timeMs } = one.lifetime;
+    one.lifetime.renames = renames.filter((rename) => isRenameOf(one.lifetime, rename));
     one.isOriginUnclear = unclear.some((other) => mayCopy({ index, name, timeMs }, other));
-    if (one.tenure.renames.some(({ from }) => from === name)) one.state = 'renamed';
-    else if (unclear.includes(one.tenure)) one.state = 'unclear';
+    if (one.lifetime.renames.some(({ from }) => from === name)) one.state = 'renamed';
+    else if (unclear.includes(one.lifetime)) one.state = 'unclear';
   }
   return { found, hasDamage, isEndKnown: scan.holes.length === 0 };
 }

@@ -13,7 +13,7 @@ import { importTargetOf } from '../../protocol/internal-files.ts';
 import { freeSpaceOf } from '../../storage/disk/free-space.ts';
 import { Freelist } from '../../vfs/freelist.ts';
 import { differBeyondSize, replacePageOne } from '../../vfs/page-one.ts';
-import type { Rename, Tenure } from '../format/erasure.ts';
+import type { ArchivedLifetime, Rename } from '../format/erasure.ts';
 import type { Timeline } from '../format/timeline.ts';
 import {
   type DatabaseFile,
@@ -31,15 +31,18 @@ const maxDelayMs = 600_000;
 export type Creation = Pick<ReplayedCommit, 'index' | 'name' | 'timeMs'>;
 
 /** Returns true if a creation may be the copy with which a dropped database was renamed. */
-export function mayCopy({ index, name, timeMs }: Creation, one: Tenure): boolean {
+export function mayCopy({ index, name, timeMs }: Creation, one: ArchivedLifetime): boolean {
   // An import ends by copying its scratch database, which is no rename.
   const isImport = (importTargetOf(name) ?? importTargetOf(one.name)) !== undefined;
   const isInTime = (one.untilMs ?? 0) - timeMs <= maxDelayMs;
   return one.seen < index && index < one.until && isInTime && !isImport;
 }
 
-/** Returns true if a rename begins or ends this tenure. */
-export function isRenameOf({ name, seen, until }: Tenure, { from, index, to }: Rename): boolean {
+/** Returns true if a rename begins or ends this lifetime. */
+export function isRenameOf(
+  { name, seen, until }: ArchivedLifetime,
+  { from, index, to }: Rename,
+): boolean {
   return index === seen ? to === name : from === name && seen < index && index < until;
 }
 
@@ -49,13 +52,13 @@ export function isRenameOf({ name, seen, until }: Tenure, { from, index, to }: R
  */
 export async function findRenames(
   timeline: Timeline,
-  dropped: readonly Tenure[],
+  dropped: readonly ArchivedLifetime[],
   creations: readonly Creation[],
   clock: Clock,
-): Promise<Map<Tenure, Rename | null>> {
+): Promise<Map<ArchivedLifetime, Rename | null>> {
   const copies = creations.filter((copy) => dropped.some((one) => mayCopy(copy, one)));
   const suspects = dropped.filter((one) => copies.some((copy) => mayCopy(copy, one)));
-  const found = new Map<Tenure, Rename | null>();
+  const found = new Map<ArchivedLifetime, Rename | null>();
   if (copies[0] === undefined) return found;
   const indexes = new Set(copies.map(({ index }) => index));
   const last = Math.max(...suspects.map(({ until }) => until)) as Index;

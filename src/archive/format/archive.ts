@@ -1,5 +1,5 @@
 import type { ObjectStore } from '../store/object-store.ts';
-import type { Tenure } from './erasure.ts';
+import type { ArchivedLifetime } from './erasure.ts';
 import { Keyring } from './keyring.ts';
 import { firstTimeline, numberOf, parseTimelineName, type TimelineName } from './names.ts';
 import { unlessInaccessible } from './packing.ts';
@@ -96,11 +96,13 @@ export class Archive {
   }
 
   /** Returns the erased databases of a name, in the timelines that can be read. */
-  async erasedTenures(name: string): Promise<(Tenure & { readonly timeline: number })[]> {
+  async erasedLifetimes(
+    name: string,
+  ): Promise<(ArchivedLifetime & { readonly timeline: number })[]> {
     const found = [];
     for (const one of await this.timelines()) {
-      const tenures = (await one.filter().catch(unlessInaccessible))?.of(name) ?? [];
-      found.push(...tenures.map((tenure) => ({ ...tenure, timeline: numberOf(one.name) })));
+      const lifetimes = (await one.filter().catch(unlessInaccessible))?.of(name) ?? [];
+      found.push(...lifetimes.map((lifetime) => ({ ...lifetime, timeline: numberOf(one.name) })));
     }
     return found;
   }

@@ -11,7 +11,7 @@ import type { PieceSummary } from './piece-summary.ts';
 import { stubFor } from './stub.ts';
 
 /** The part of one timeline in which a name belongs to one database. */
-export interface Tenure {
+export interface ArchivedLifetime {
   /** Decoded as Latin-1. */
   readonly name: string;
   /** The entry after the previous drop of the name. A large first transaction begins before `seen`. */
@@ -40,7 +40,8 @@ export interface Rename {
 /** The JSON contents of an object under `erased/`. */
 export interface Erasure {
   readonly acceptedMs: number;
-  readonly tenures: readonly Tenure[];
+  /** The erased lifetimes. The archive format fixes this key, and those of each lifetime. */
+  readonly tenures: readonly ArchivedLifetime[];
   /** The unpublished timelines that may hold these databases, and are removed whole. */
   readonly abandoned: readonly TimelineName[];
 }
@@ -54,15 +55,15 @@ export type StoredErasure = Erasure & ErasureName;
  * guards the next database of that name.
  */
 export class ErasureFilter {
-  readonly tenures: readonly Tenure[];
-  readonly #byName = new Map<string, Tenure[]>();
+  readonly lifetimes: readonly ArchivedLifetime[];
+  readonly #byName = new Map<string, ArchivedLifetime[]>();
 
   constructor(erasures: readonly Erasure[]) {
-    this.tenures = erasures.flatMap(({ tenures }) => tenures);
-    for (const one of this.tenures) this.#byName.set(one.name, [...this.of(one.name), one]);
+    this.lifetimes = erasures.flatMap(({ tenures }) => tenures);
+    for (const one of this.lifetimes) this.#byName.set(one.name, [...this.of(one.name), one]);
   }
 
-  of(name: string): readonly Tenure[] {
+  of(name: string): readonly ArchivedLifetime[] {
     return this.#byName.get(name) ?? [];
   }
 
@@ -73,7 +74,7 @@ export class ErasureFilter {
 
   /** Returns true if an object with these indexes may hold something that is erased. */
   touches(first: number, last: number): boolean {
-    return this.tenures.some(({ from, until }) => from <= last && first < until);
+    return this.lifetimes.some(({ from, until }) => from <= last && first < until);
   }
 
   /** Replaces erased entries with stubs. Returns the same object if there are none. */

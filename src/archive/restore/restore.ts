@@ -197,7 +197,7 @@ export async function restorePlanned(
   });
   // Such a database may have been restored in part, or whole.
   const after = await plan.timeline.currentFilter();
-  const erased = after.tenures.find(
+  const erased = after.lifetimes.find(
     ({ name }) =>
       stores(databases, name) &&
       !before.hides(name, restored.index) &&

@@ -88,7 +88,7 @@ export class PieceMerger {
     const entries = runs.flatMap((one) => one.entries);
     const bytes = await timeline.packLog(await filter.run({ entries, chain }));
     await timeline.writeLog({ first: first.first, last: last.last, timeMs: last.timeMs }, bytes);
-    if ((await timeline.currentFilter()).tenures.length > filter.tenures.length)
+    if ((await timeline.currentFilter()).lifetimes.length > filter.lifetimes.length)
       return this.#mergeRun(run);
     for (let at = 0; at < run.length; at += removalsAtOnce) {
       const some = run.slice(at, at + removalsAtOnce);

@@ -29,7 +29,7 @@ Restart=on-failure
 `;
 
 /**
- * The commands that end a holder's tenure, and how long its program then takes to stop, if it gets to.
+ * The commands that end a holder's lease, and how long its program then takes to stop, if it gets to.
  * A handover outlasts both the lease and the watchdog. A restart must not: even without dqlited, a ping
  * that crosses systemd's SIGTERM starts the watchdog again.
  */

@@ -22,7 +22,7 @@ const database = 'leased.db';
 const counterOffset = 60;
 
 /** One time that an instance has held the lease. */
-interface Tenure {
+interface Holder {
   readonly id: string;
   /** True while the instance believes that it holds the lease. */
   readonly isValid: () => boolean;
@@ -41,7 +41,7 @@ export class LeaseClients implements Clients {
   readonly #clock: VirtualClock;
   readonly #random: Random;
   readonly #hosts: readonly Host<SqlService>[];
-  readonly #tenures: Tenure[] = [];
+  readonly #holders: Holder[] = [];
   /** The highest value of the counter that has been acknowledged. */
   #newest = 0;
   #lastId = 0;
@@ -76,40 +76,40 @@ export class LeaseClients implements Clients {
       const lease = new Lease({ servers: this.#servers(), claim, nowMs });
       if (!(await lease.acquire(new AbortController().signal, () => {}))) continue;
       let hasLeft = false;
-      const tenure = { id, isValid: () => !hasLeft && nowMs() < lease.validUntilMs };
-      const rival = this.#tenures.find(({ isValid }) => isValid());
+      const holder = { id, isValid: () => !hasLeft && nowMs() < lease.validUntilMs };
+      const rival = this.#holders.find(({ isValid }) => isValid());
       if (rival !== undefined) throw new Violation(`${id} and ${rival.id} both hold the lease`);
-      this.#tenures.push(tenure);
+      this.#holders.push(holder);
       const renewals = new AbortController();
       void lease.keep(renewals.signal, () => {});
-      void this.#runProgram(tenure);
+      void this.#runProgram(holder);
       const failsAt = this.#clock.now() + this.#random.int(100, 1200);
-      while (tenure.isValid() && (this.#calm || this.#clock.now() < failsAt))
+      while (holder.isValid() && (this.#calm || this.#clock.now() < failsAt))
         await pause(10, undefined);
       renewals.abort();
       // The holder either exits, or falls silent and relies on its lease to the end.
       hasLeft = this.#random.int(0, 1) === 0;
-      while (tenure.isValid()) await pause(10, undefined);
+      while (holder.isValid()) await pause(10, undefined);
       if (hasLeft) await lease.leave(AbortSignal.timeout(500));
       hasLeft = true;
     }
   }
 
   /** Runs until well after the end of the lease. */
-  async #runProgram(tenure: Tenure): Promise<void> {
-    const memory = { id: tenure.id, takeSlot() {}, beginCommit() {} } as unknown as LeaseMemory;
+  async #runProgram(holder: Holder): Promise<void> {
+    const memory = { id: holder.id, takeSlot() {}, beginCommit() {} } as unknown as LeaseMemory;
     const client = this.#pageClient(memory);
     let cached: number | undefined;
-    while (this.#tenures.indexOf(tenure) >= this.#tenures.length - 2) {
-      if (cached !== undefined && tenure.isValid()) this.#checkRead(cached, this.#newest);
+    while (this.#holders.indexOf(holder) >= this.#holders.length - 2) {
+      if (cached !== undefined && holder.isValid()) this.#checkRead(cached, this.#newest);
       await pause(this.#random.int(5, 80), undefined);
-      if (cached !== undefined && tenure.isValid()) this.#checkRead(cached, this.#newest);
+      if (cached !== undefined && holder.isValid()) this.#checkRead(cached, this.#newest);
       cached = await this.#increment(client, (seen) => {
-        tenure.first ??= seen;
+        holder.first ??= seen;
       });
-      const later = this.#tenures.slice(this.#tenures.indexOf(tenure) + 1);
+      const later = this.#holders.slice(this.#holders.indexOf(holder) + 1);
       if (cached !== undefined && later.some(({ first }) => (first ?? Infinity) < (cached ?? 0)))
-        throw new Violation(`${tenure.id} has committed ${cached} after its successor started`);
+        throw new Violation(`${holder.id} has committed ${cached} after its successor started`);
     }
     client.close();
   }
