@@ -4,7 +4,7 @@ import { TableText } from '../base/table-text.ts';
 import type { RowChange, SqlValue } from '../changes/diff/change.ts';
 import type { Pages } from '../changes/diff/pages.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
-import { labelOf } from './identity-doubts.ts';
+import { labelOf } from './ambiguous-identities.ts';
 import { KeyHolders } from './key-holders.ts';
 import { literalOf } from './literals.ts';
 import type { RowFile } from './row-file.ts';
@@ -48,7 +48,7 @@ export class ParentHistory {
   /** Each `Reference`, by the child's primary key and the key that it refers to. */
   readonly #references: RowMap;
   /** The labels of the parents whose selected or kept update may have been a REPLACE, by key. */
-  readonly #doubted: Record<'selected' | 'kept', RowMap>;
+  readonly #ambiguous: Record<'selected' | 'kept', RowMap>;
   #isChecked = true;
 
   constructor(key: ForeignKey, parent: SchemaEntry, child: SchemaEntry, file: RowFile) {
@@ -63,7 +63,7 @@ export class ParentHistory {
     this.#births = new RowMap(file);
     this.#deleted = new RowMap(file);
     this.#references = new RowMap(file);
-    this.#doubted = { selected: new RowMap(file), kept: new RowMap(file) };
+    this.#ambiguous = { selected: new RowMap(file), kept: new RowMap(file) };
   }
 
   add(change: RowChange, origin: Origin, isSelected: boolean): void {
@@ -73,16 +73,16 @@ export class ParentHistory {
   }
 
   /** Adds an update of which the log cannot tell whether it has replaced its row. */
-  doubt(change: RowChange, isSelected: boolean): void {
+  markAmbiguous(change: RowChange, isSelected: boolean): void {
     if (change.table !== this.parent) return;
     const key = this.#parentKey.of(change.new, change.columns);
-    const doubted = this.#doubted[isSelected ? 'selected' : 'kept'];
-    if (key !== undefined) doubted.put(key, [labelOf(change)], doubted.find(key));
+    const ambiguous = this.#ambiguous[isSelected ? 'selected' : 'kept'];
+    if (key !== undefined) ambiguous.put(key, [labelOf(change)], ambiguous.find(key));
   }
 
   /** Yields the parents that would get another row's children, had those updates replaced them. */
-  *doubtedParents(children: TableHistory | undefined): Generator<SqlValue> {
-    const { kept, selected } = this.#doubted;
+  *ambiguousParents(children: TableHistory | undefined): Generator<SqlValue> {
+    const { kept, selected } = this.#ambiguous;
     for (const [key] of this.#currentReferences()) yield* selected.get(key) ?? [];
     if (children === undefined || kept.size === 0) return;
     for (const key of this.restoredKeys(children)) yield* kept.get(key) ?? [];
@@ -177,7 +177,7 @@ export class ParentHistory {
     if (left === taken) return;
     for (const parentKey of [left, taken]) {
       if (parentKey === undefined) continue;
-      if (!(isInRange || this.#holders.has(parentKey) || this.#doubted.selected.get(parentKey)))
+      if (!(isInRange || this.#holders.has(parentKey) || this.#ambiguous.selected.get(parentKey)))
         continue;
       const id = textOf([...key, parentKey]);
       const reference: Reference = [parentKey, commit, parentKey === taken ? 1 : 0];
@@ -205,7 +205,7 @@ export class ParentHistory {
       const [row = ''] = this.#holders.rowsBetween(key, change.commit - 1);
       const since = newest.get(key) ?? 0;
       if (this.#isStranger(row, key, since, present)) {
-        const took = this.#doubted.selected.get(key) ? 'may have taken' : 'took';
+        const took = this.#ambiguous.selected.get(key) ? 'may have taken' : 'took';
         const reason = `later rows of ${this.key.child} refer to the row that ${took} its id`;
         parents.dispute(change, `${reason} (commit ${nameOf(since)})`);
       } else restored.put(key, [row]);
@@ -227,7 +227,7 @@ export class ParentHistory {
       const since = change.isFirst ? Math.min(Number(written), until) : until;
       if (row === undefined || !this.#isStranger(String(row), key, since, until)) continue;
       const reusedIn = nameOf(this.#holders.periodsOf(key)[0]?.from ?? 0);
-      const has = Object.values(this.#doubted).some((keys) => keys.get(key)) ? 'may have' : 'has';
+      const has = Object.values(this.#ambiguous).some((keys) => keys.get(key)) ? 'may have' : 'has';
       const reason = `the id of its parent row in ${this.key.parent} ${has} been reused`;
       children.dispute(change, `${reason} (commit ${reusedIn})`);
     }

@@ -1,7 +1,7 @@
 import { Failure } from '../base/errors.ts';
 
 /** A reason why the result of an undo may be wrong. A strict undo refuses if there is any. */
-export interface Doubt {
+export interface Caveat {
   /** A clause that can follow "because". */
   readonly cause: string;
   /** What to check after an undo that is applied anyway, as an imperative. */
@@ -21,7 +21,7 @@ export class Refusal extends Failure {
 
 /** Thrown for an undo that can be applied, but is not known to be exact. */
 export class StrictRefusal extends Refusal {
-  constructor(doubts: readonly Doubt[], tables: readonly string[]) {
-    super(doubts.map(({ cause }) => cause).join(', and because '), tables);
+  constructor(caveats: readonly Caveat[], tables: readonly string[]) {
+    super(caveats.map(({ cause }) => cause).join(', and because '), tables);
   }
 }

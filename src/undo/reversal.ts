@@ -10,7 +10,7 @@ import { noRows, tableFilter } from './commit-summary.ts';
 import { type IndexPlan, planIndex } from './full-text/index-plan.ts';
 import { OldOrphans } from './old-orphans.ts';
 import type { Versions } from './page-journal.ts';
-import { type Doubt, Refusal } from './refusal.ts';
+import { type Caveat, Refusal } from './refusal.ts';
 import { type ChangeKind, changeKinds, type RowHistory } from './row-history.ts';
 import type { NetChange } from './table-history.ts';
 import type { TableReversal } from './table-reversal.ts';
@@ -37,7 +37,7 @@ export interface Reversal {
   /** The full-text indexes that the undo keeps equal to their tables. */
   readonly indexes: readonly IndexPlan[];
   /** The indexes that may not match the rows afterwards. */
-  readonly doubts: readonly Doubt[];
+  readonly caveats: readonly Caveat[];
   /** The violations of foreign keys that are older than the range, and that the undo may bring back. */
   readonly orphans: readonly OldOrphans[];
   /** The AUTOINCREMENT counters to raise. None is ever lowered, because ids must not be reused. */
@@ -83,9 +83,9 @@ export function planReversal(
       );
     }
   }
-  const [doubt] = plan.doubts;
-  if (doubt && [plan.tables, plan.toCreate, plan.toDrop, plan.indexes].flat().length === 0)
-    throw new Refusal(`${doubt.cause}. There are no rows to restore, so fill it again`, []);
+  const [caveat] = plan.caveats;
+  if (caveat && [plan.tables, plan.toCreate, plan.toDrop, plan.indexes].flat().length === 0)
+    throw new Refusal(`${caveat.cause}. There are no rows to restore, so fill it again`, []);
   history.endRange(plan.tables.map((table) => table.history));
   const needsLaterCommits =
     history.hasForeignKeys ||
@@ -160,7 +160,7 @@ class Planner {
       toCreate: dropped,
       tables,
       indexes,
-      doubts: plans.filter((plan) => 'cause' in plan),
+      caveats: plans.filter((plan) => 'cause' in plan),
       orphans: this.#orphans(ordinary, sql),
       counters: this.#counters(dropped, tables),
     };

@@ -5,12 +5,12 @@ import type { Pages } from '../changes/diff/pages.ts';
 import type { Recreated } from '../changes/diff/row-changes.ts';
 import type { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
+import { AmbiguousIdentities, labelOf } from './ambiguous-identities.ts';
 import { tableFilter } from './commit-summary.ts';
-import { IdentityDoubts, labelOf } from './identity-doubts.ts';
 import { itemsOf, type Versions } from './page-journal.ts';
 import { type CheckedRows, ParentHistory } from './parent-history.ts';
 import { RecreatedRows } from './recreated-rows.ts';
-import type { Doubt } from './refusal.ts';
+import type { Caveat } from './refusal.ts';
 import type { RowFile } from './row-file.ts';
 import { type Origin, TableHistory } from './table-history.ts';
 import { type ForeignKey, foreignKeysOf } from './table-shape.ts';
@@ -77,7 +77,7 @@ export class RowHistory {
   #schema: readonly SchemaEntry[] | undefined;
   /** The database after the last commit. */
   #latest: Pages | undefined;
-  readonly #doubts = new IdentityDoubts();
+  readonly #ambiguous = new AmbiguousIdentities();
   /** The tables in which a selected change has inserted or updated a row. */
   readonly #written = new Set<string>();
   /** Whether the undo keeps any write to the followed tables or their relatives. */
@@ -116,7 +116,7 @@ export class RowHistory {
     this.#kinds = [];
     for (const history of this.#current.values()) {
       const { name, shadowOf } = history.table;
-      if (shadowOf !== undefined && !tables.includes(history)) this.#doubts.forget(name);
+      if (shadowOf !== undefined && !tables.includes(history)) this.#ambiguous.forget(name);
     }
     this.#current = new Map(tables.map((history) => [history.table.name, history]));
     for (const [name, parents] of this.#parents) {
@@ -137,15 +137,15 @@ export class RowHistory {
    * Says where the undo relies on identities that the log does not record, if it does.
    * @param runsLater whether children can be written that the history will never see
    */
-  doubt(runsLater: boolean): Doubt | undefined {
+  caveat(runsLater: boolean): Caveat | undefined {
     const matters = this.#hasKept || (runsLater && this.hasForeignKeys);
-    if (!matters || this.#doubts.doubt === undefined) return undefined;
+    if (!matters || this.#ambiguous.caveat === undefined) return undefined;
     for (const parent of new Set([...this.#parents.values()].flat())) {
-      for (const label of parent.doubtedParents(this.#current.get(parent.key.child))) {
-        this.#doubts.addRow(`the children of ${label}`);
+      for (const label of parent.ambiguousParents(this.#current.get(parent.key.child))) {
+        this.#ambiguous.addRow(`the children of ${label}`);
       }
     }
-    return this.#doubts.doubt;
+    return this.#ambiguous.caveat;
   }
 
   /** Whether the undo gives any child row a reference back. */
@@ -290,12 +290,12 @@ export class RowHistory {
     if (isSelected) {
       for (const part of parts) history.select(part, this.#origin.commit);
       if (op !== 'delete') this.#written.add(table);
-    } else if (history?.keep(change, this.#origin) && op === 'update' && this.#isInDoubt(table)) {
-      this.#doubts.addRow(labelOf(change));
+    } else if (history?.keep(change, this.#origin) && op === 'update' && this.#isAmbiguous(table)) {
+      this.#ambiguous.addRow(labelOf(change));
     }
-    if (op === 'update' && this.#isInDoubt(table)) {
-      this.#doubts.addCommit(this.#origin.id, table);
-      for (const parent of parents ?? []) parent.doubt(change, isSelected);
+    if (op === 'update' && this.#isAmbiguous(table)) {
+      this.#ambiguous.addCommit(this.#origin.id, table);
+      for (const parent of parents ?? []) parent.markAmbiguous(change, isSelected);
     }
     this.#hasKept ||= !isSelected && (history ?? parents) !== undefined;
     for (const parent of parents ?? []) {
@@ -312,13 +312,13 @@ export class RowHistory {
 
   /** A kept write to a table's pages may recreate a row without changing any value. */
   #addWriteTo(table: string): void {
-    if ((this.#origin.isInRange && this.#current.has(table)) || !this.#isInDoubt(table)) return;
+    if ((this.#origin.isInRange && this.#current.has(table)) || !this.#isAmbiguous(table)) return;
     this.#hasKept = true;
-    this.#doubts.addCommit(this.#origin.id, table);
+    this.#ambiguous.addCommit(this.#origin.id, table);
   }
 
   /** Returns whether the current commit may have recreated rows that matter, without telling which. */
-  #isInDoubt(table: string): boolean {
+  #isAmbiguous(table: string): boolean {
     const isShadow = this.#current.get(table)?.table.shadowOf !== undefined;
     if (this.#reuse && !(isShadow && this.#reuse.some(({ name }) => name === table))) return false;
     const isParent = ({ key, parent }: ParentHistory): boolean =>

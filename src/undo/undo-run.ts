@@ -1,7 +1,7 @@
 import { ClientError } from '../wire/client-error.ts';
-import { doubtAbout, type IndexPlan } from './full-text/index-plan.ts';
+import { caveatAbout, type IndexPlan } from './full-text/index-plan.ts';
 import type { LaterCommits } from './later-commits.ts';
-import { type Doubt, Refusal, StrictRefusal } from './refusal.ts';
+import { type Caveat, Refusal, StrictRefusal } from './refusal.ts';
 import type { Reversal } from './reversal.ts';
 import { findings, foundRow, mayDuplicate, phase } from './staged-table.ts';
 import { begin, foreignKeysOff, type ScriptOptions, UndoScript } from './undo-script.ts';
@@ -15,15 +15,15 @@ const sqliteError = 1;
 const sqliteConstraint = 19;
 const sqliteCorruptVtab = 267;
 
-const incompleteArchive: Doubt = {
+const incompleteArchive: Caveat = {
   cause: 'the archive lacks some of the later writes',
   check: 'those were compared by value only, so check whether any of them reused the id of a row',
 };
-const possibleDuplicates: Doubt = {
+const possibleDuplicates: Caveat = {
   cause: 'some rows may exist twice if the mistake both moved and edited them',
   check: 'compare the skipped rows with the restored rows, and delete the duplicates',
 };
-const unguardedScript: Doubt = {
+const unguardedScript: Caveat = {
   cause: 'the script cannot notice if the id of a parent row is reused before it runs',
   check: 'check the parents of the restored rows, or print it without --no-strict',
 };
@@ -42,12 +42,12 @@ export interface Outcome {
 export interface UndoRunDependencies {
   readonly reversal: Reversal;
   readonly options: ScriptOptions;
-  /** Whether to refuse if there is any doubt. */
+  /** Whether to refuse if there is any caveat. */
   readonly isStrict: boolean;
   /** Whether the script is printed, to be run at some later time. */
   readonly isPrinted: boolean;
-  /** The doubts about the choice of the archive and the commits. */
-  readonly doubts: readonly Doubt[];
+  /** The caveats about the choice of the archive and the commits. */
+  readonly caveats: readonly Caveat[];
   /** The later commits, or undefined if the live rows alone reveal every conflict. */
   readonly later: LaterCommits | undefined;
   /** Called with a description of the current step. */
@@ -56,7 +56,7 @@ export interface UndoRunDependencies {
 
 /**
  * Runs the script of an undo, and keeps its knowledge of the later writes up to date. A strict run
- * checks `doubts` whenever it has learned something, the last time under the write lock.
+ * checks `caveats` whenever it has learned something, the last time under the write lock.
  */
 export class UndoRun {
   script: UndoScript;
@@ -71,19 +71,19 @@ export class UndoRun {
   }
 
   /** All reasons that are known so far why the result may be wrong. */
-  get doubts(): Doubt[] {
-    const { doubts, isPrinted, isStrict, later, reversal } = this.#deps;
+  get caveats(): Caveat[] {
+    const { caveats, isPrinted, isStrict, later, reversal } = this.#deps;
     return [
-      ...doubts,
-      ...reversal.doubts,
+      ...caveats,
+      ...reversal.caveats,
       ...[...this.#unequal].map(({ index, table }) =>
-        doubtAbout(index, `does not equal the table ${table.name}`),
+        caveatAbout(index, `does not equal the table ${table.name}`),
       ),
-      reversal.history.doubt(isPrinted),
+      reversal.history.caveat(isPrinted),
       later?.isComplete === false && incompleteArchive,
       isPrinted && !isStrict && reversal.history.restoresChildren && unguardedScript,
       this.#mayHaveDuplicates && possibleDuplicates,
-    ].filter((doubt) => typeof doubt === 'object');
+    ].filter((caveat) => typeof caveat === 'object');
   }
 
   /**
@@ -93,7 +93,7 @@ export class UndoRun {
   async plan(sql: LeaderSql): Promise<void> {
     const { options, reversal } = this.#deps;
     await this.#catchUp(sql);
-    this.#refuseIfInDoubt();
+    this.#refuseIfStrict();
     const indexes = reversal.indexes.filter((index) => !this.#unequal.has(index));
     this.script = new UndoScript(reversal, options, indexes);
   }
@@ -125,15 +125,15 @@ export class UndoRun {
       );
       const outcome = await this.#transact(sql).catch((error: unknown) => this.#explain(error));
       if (outcome === undefined) continue;
-      this.#refuseIfInDoubt();
+      this.#refuseIfStrict();
       if (outcome.commits) await sql.exec(this.script.cleanUp().join(';\n'));
       return outcome;
     }
   }
 
-  #refuseIfInDoubt(): void {
-    const doubts = this.#deps.isStrict ? this.doubts : [];
-    if (doubts.length > 0) throw new StrictRefusal(doubts, this.#tableNames());
+  #refuseIfStrict(): void {
+    const caveats = this.#deps.isStrict ? this.caveats : [];
+    if (caveats.length > 0) throw new StrictRefusal(caveats, this.#tableNames());
   }
 
   /**

@@ -26,7 +26,7 @@ export interface LiveDatabase extends Omit<ScriptOptions, 'skipsConflicts'> {
  * them again, and a table of outcomes would stay in the user's database. The transaction therefore
  * advances the schema cookie by a large random step, which has no other effect.
  */
-interface Doubt<Result> {
+interface InDoubtCommit<Result> {
   readonly result: Result;
   readonly cookieBefore: number;
   readonly cookieAfter: number;
@@ -78,11 +78,11 @@ export class UndoSession {
   async transact<Result extends { readonly commits: boolean }>(
     work: (sql: LeaderSql) => Promise<Result>,
   ): Promise<Result> {
-    let doubt: Doubt<Result> | undefined;
+    let inDoubt: InDoubtCommit<Result> | undefined;
     try {
       return await this.run(async (sql) => {
-        if (doubt !== undefined && (await wasCommitted(sql, doubt))) return doubt.result;
-        doubt = undefined;
+        if (inDoubt !== undefined && (await wasCommitted(sql, inDoubt))) return inDoubt.result;
+        inDoubt = undefined;
         // COMMIT copies the temporary database under the lock, so dropped tables must free their pages.
         await sql.exec('PRAGMA temp.auto_vacuum = FULL');
         const result = await work(sql);
@@ -90,18 +90,18 @@ export class UndoSession {
           const cookie = await sql.number('PRAGMA schema_version');
           const cookieAfter = (cookie + undoCookieStep * randomInt(1, 256)) | 0;
           await sql.exec(`PRAGMA schema_version = ${cookieAfter}`);
-          doubt = { result, cookieBefore: sql.cookieAtBegin, cookieAfter };
+          inDoubt = { result, cookieBefore: sql.cookieAtBegin, cookieAfter };
         }
         await sql.exec(result.commits ? 'COMMIT' : 'ROLLBACK').catch((error: unknown) => {
           // A commit that exceeds a size limit stores nothing.
           if (error instanceof SqlError && error.wire === errorTable.overMaxSize.wire)
-            doubt = undefined;
+            inDoubt = undefined;
           throw error;
         });
         return result;
       });
     } catch (error) {
-      if (doubt === undefined) throw error;
+      if (inDoubt === undefined) throw error;
       throw new Failure(
         `it is unknown whether the undo was committed (${(error as Error).message}): \`dqlited history\` lists it if it was`,
       );
@@ -167,13 +167,13 @@ export class LeaderSql extends LeaderLog {
   }
 }
 
-async function wasCommitted(sql: LeaderSql, doubt: Doubt<unknown>): Promise<boolean> {
+async function wasCommitted(sql: LeaderSql, inDoubt: InDoubtCommit<unknown>): Promise<boolean> {
   // Once this session has the write lock, the earlier one can no longer commit.
   await sql.exec(begin);
   await sql.exec('ROLLBACK');
   const follows = (earlier: number): boolean =>
     (sql.cookieAtBegin - earlier) >>> 0 < undoCookieStep;
-  if (follows(doubt.cookieAfter)) return true;
-  if (follows(doubt.cookieBefore)) return false;
+  if (follows(inDoubt.cookieAfter)) return true;
+  if (follows(inDoubt.cookieBefore)) return false;
   throw new Failure('the database was changed meanwhile');
 }

@@ -59,7 +59,7 @@ export class LocalDatabase {
         options,
         isStrict: true,
         isPrinted: false,
-        doubts: [],
+        caveats: [],
         later: undefined,
         onProgress() {},
       });

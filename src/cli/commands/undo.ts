@@ -13,7 +13,7 @@ import type { CommitVisitor, RangeEffect } from '../../undo/archived-commits.ts'
 import { type CommitRange, textOfId, textOfRange } from '../../undo/commit-id.ts';
 import type { DropGuard } from '../../undo/drop-guard.ts';
 import { LaterCommits } from '../../undo/later-commits.ts';
-import { type Doubt, Refusal } from '../../undo/refusal.ts';
+import { type Caveat, Refusal } from '../../undo/refusal.ts';
 import { planReversal, type Reversal } from '../../undo/reversal.ts';
 import { type ChangeKind, changeKinds, RowHistory } from '../../undo/row-history.ts';
 import { storedTableOf, writeCopy } from '../../undo/table-copy.ts';
@@ -120,7 +120,7 @@ Examples:
         const origin = await checkArchive(undo);
         const { copyTo } = options;
         if (copyTo === undefined) return readAndReverse(undo, origin);
-        for (const doubt of origin.doubts) warnAbout(undo, doubt);
+        for (const caveat of origin.caveats) warnAbout(undo, caveat);
         return reader.commits.withRange(range, (effect) => copy(undo, effect, copyTo));
       }).finally(() => steps.end());
     },
@@ -140,7 +140,7 @@ function sessionOf(undo: Undo): UndoSession {
 interface Origin {
   /** False if the cluster does not write this archive, but shares its past through a restore. */
   readonly isOwn: boolean;
-  readonly doubts: readonly Doubt[];
+  readonly caveats: readonly Caveat[];
 }
 
 /** @throws UsageError if the archive is that of an unrelated cluster */
@@ -148,12 +148,12 @@ async function checkArchive(undo: Undo): Promise<Origin> {
   const { cluster } = undo.commits;
   const { archive: own = cluster, isKnown } =
     (await new LeaderLog(leaderOf(undo), undo.database).lineage()) ?? {};
-  if (areRelated(own, cluster)) return { isOwn: own === cluster, doubts: [] };
+  if (areRelated(own, cluster)) return { isOwn: own === cluster, caveats: [] };
   const problem = `the archive belongs to another cluster (${cluster}) than the servers do (${own})`;
   if (isKnown) throw new UsageError(`${problem}: check --from, --cluster and --servers`);
   return {
     isOwn: false,
-    doubts: [{ cause: problem, check: 'check that they were restored from it' }],
+    caveats: [{ cause: problem, check: 'check that they were restored from it' }],
   };
 }
 
@@ -177,26 +177,26 @@ function readAndReverse(undo: Undo, origin: Origin): Promise<void> {
     await undo.guard?.check(leaderOf(undo));
     progress.end();
     names.check(options.table, 'undo');
-    const doubts = [...origin.doubts, ...checkTransactions(undo, effect)];
+    const caveats = [...origin.caveats, ...checkTransactions(undo, effect)];
     // The later commits of another cluster do not apply to the live database.
     await reverse(
       undo,
       origin.isOwn ? effect : { ...effect, follow: async () => undefined },
       history,
-      doubts,
+      caveats,
     );
   };
   return commits.withRange(range, use, visit);
 }
 
 /**
- * Returns a doubt if the log does not tell whether other clients' transactions would be reversed.
+ * Returns a caveat if the log does not tell whether other clients' transactions would be reversed.
  * @throws Failure if they would be, and the user may not know that
  */
 function checkTransactions(
   { database, options }: Undo,
   { shared, transactionCount }: RangeEffect,
-): Doubt[] {
+): Caveat[] {
   if (options.table || options.kind || options.allTransactions) return [];
   const unknown = {
     cause:
@@ -213,7 +213,7 @@ async function reverse(
   undo: Undo,
   effect: RangeEffect,
   history: RowHistory,
-  doubts: readonly Doubt[],
+  caveats: readonly Caveat[],
 ): Promise<void> {
   const { database, options, queries, steps, terminal } = undo;
   const { schema: live, ...abilities } = await sessionOf(undo).inspect(queries);
@@ -233,7 +233,7 @@ async function reverse(
       options: { ...abilities, skipsConflicts: options.skipConflicts === true },
       isStrict: options.strict !== false,
       isPrinted: options.sql === true,
-      doubts,
+      caveats,
       later: reversal.needsLaterCommits ? new LaterCommits(effect.follow) : undefined,
       onProgress: (step) => steps.show(step),
     });
@@ -271,14 +271,14 @@ function warnerOf(undo: Undo, run: UndoRun): Warn {
   const reported = new Set<string>();
   return () => {
     undo.steps.end();
-    for (const doubt of run.doubts) {
-      if (!reported.has(doubt.cause + doubt.check)) warnAbout(undo, doubt);
-      reported.add(doubt.cause + doubt.check);
+    for (const caveat of run.caveats) {
+      if (!reported.has(caveat.cause + caveat.check)) warnAbout(undo, caveat);
+      reported.add(caveat.cause + caveat.check);
     }
   };
 }
 
-function warnAbout({ terminal }: Undo, { cause, check }: Doubt): void {
+function warnAbout({ terminal }: Undo, { cause, check }: Caveat): void {
   say(terminal, escaped(`warning: ${cause}: ${check}`));
 }
 

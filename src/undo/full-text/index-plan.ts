@@ -1,13 +1,12 @@
 /**
- * The rule for full-text indexes. An undo that concerns an index fills it from its table, provided that
- * the index is a `Mirror` whose definitions are those from before the range, and that it equals the
- * table both then and now. Any other index that the undo concerns is a `Doubt`.
+ * Undo rebuilds a full-text index from its table if unchanged triggers have kept the two equal (see
+ * `Mirror`). It reports any other affected index as a `Caveat`.
  */
 import { foldedName } from '../../base/sql-names.ts';
 import { type Token, tokensOf } from '../../base/sql-tokens.ts';
 import { mentions, TableText } from '../../base/table-text.ts';
 import type { SchemaEntry } from '../../changes/diff/schema.ts';
-import type { Doubt } from '../refusal.ts';
+import type { Caveat } from '../refusal.ts';
 import type { TableReversal } from '../table-reversal.ts';
 import { isFullText, optionOf } from '../table-shape.ts';
 import { has, tableIn } from '../version-diff.ts';
@@ -37,19 +36,19 @@ export interface IndexContext {
 export function planIndex(
   index: SchemaEntry,
   context: IndexContext,
-): IndexPlan | Doubt | undefined {
+): IndexPlan | Caveat | undefined {
   const { before, live, remaining, sql } = context;
   const [old, now] = [definitionsOf(index, before), definitionsOf(index, remaining)];
   const isRedefined = old.length !== now.length || !now.every((entry) => has(old, entry));
   // The range cannot have written to a table of another module, because the undo refuses that.
   if (!(isFullText(index) || isRedefined) || !isConcerned(index, context)) return undefined;
-  if (isRedefined) return doubtAbout(index, 'or its triggers have been defined since the commit');
+  if (isRedefined) return caveatAbout(index, 'or its triggers have been defined since the commit');
   const triggers = old.filter(({ type }) => type === 'trigger');
   const mirror = mirrorOf(index, triggers, before);
   if (mirror === undefined)
-    return doubtAbout(index, 'is not an FTS5 index to which plain triggers copy a table');
+    return caveatAbout(index, 'is not an FTS5 index to which plain triggers copy a table');
   if (!holds(mirror.comparison, sql))
-    return doubtAbout(index, `did not equal the table ${mirror.table.name} before the commit`);
+    return caveatAbout(index, `did not equal the table ${mirror.table.name} before the commit`);
   if (!has(live, index)) return { ...mirror, compares: 'never' };
   if (tableIn(live, mirror.table.name)) return { ...mirror, compares: 'before' };
   // Dropping a table leaves its index as it was.
@@ -57,7 +56,7 @@ export function planIndex(
 }
 
 /** @param problem continues a sentence that begins with the index */
-export function doubtAbout(index: SchemaEntry, problem: string): Doubt {
+export function caveatAbout(index: SchemaEntry, problem: string): Caveat {
   return {
     cause: `the ${isFullText(index) ? 'full-text index' : 'virtual table'} ${index.name} ${problem}`,
     check: `compare ${index.name} with the restored rows, or fill it again`,

@@ -1,13 +1,13 @@
 import type { RowChange } from '../changes/diff/change.ts';
 import { literalOf } from './literals.ts';
-import type { Doubt } from './refusal.ts';
+import type { Caveat } from './refusal.ts';
 
 const maxListed = 10;
 const maxKeyLength = 80;
 
 /** Collects the commits in which an undo cannot tell an updated row from a recreated one. */
-export class IdentityDoubts {
-  /** The first commits in doubt, by table. */
+export class AmbiguousIdentities {
+  /** The first ambiguous commits, by table. */
   readonly #commits = new Map<string, Set<string>>();
   readonly #rows = new Set<string>();
 
@@ -27,7 +27,7 @@ export class IdentityDoubts {
     if (this.#rows.size <= maxListed) this.#rows.add(label);
   }
 
-  get doubt(): Doubt | undefined {
+  get caveat(): Caveat | undefined {
     const ids = new Set([...this.#commits.values()].flatMap((commits) => [...commits]));
     if (ids.size === 0) return undefined;
     const [commits, tables] = [listOf(ids), listOf(new Set(this.#commits.keys()))];
