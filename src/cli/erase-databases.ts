@@ -246,16 +246,16 @@ function choose(names: readonly string[], listed: Listed[], options: EraseOption
     throw refusal(
       `the name "${textOfName(open)}" has had ${named(open).length} databases: choose with --id, or pass --all-dropped`,
     );
-  const doubts = chosen.flatMap((one) => {
+  const objections = chosen.flatMap((one) => {
     const isGone = one.state === 'renamed' && spared(chosen, listed, 'to', [one]).length === 0;
-    return isGone || ids.includes(one.id) ? [] : doubtsAbout(one);
+    return isGone || ids.includes(one.id) ? [] : objectionsAbout(one);
   });
   const former = keepFormerNames ? '' : quotedNames(spared(chosen, listed, 'from'));
   const origin = `the data seems to have been renamed from ${former}, and could still be restored from there, which only --keep-former-names allows`;
-  if (former !== '') doubts.push(origin);
-  if (doubts.length === 0) return chosen;
+  if (former !== '') objections.push(origin);
+  if (objections.length === 0) return chosen;
   const all = chainOf(chosen, listed, keepFormerNames ? ['to'] : ['from', 'to']);
-  const causes = [...new Set(doubts)].join('; ');
+  const causes = [...new Set(objections)].join('; ');
   throw refusal(`${causes}: to erase all of that, run \`${commandFor(all, options)}\``);
 }
 
@@ -284,7 +284,7 @@ function spared(chosen: Listed[], all: Listed[], end: 'from' | 'to', start = cho
 }
 
 /** Returns why a database is erased only by its ID. A live database may lose its past with it. */
-function doubtsAbout({ name, newName, state }: Listed): string[] {
+function objectionsAbout({ name, newName, state }: Listed): string[] {
   const text = textOfName(name);
   if (state === 'renamed')
     return [`"${text}" was renamed or copied to "${newName}", which shares its past`];

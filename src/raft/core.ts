@@ -30,7 +30,7 @@ export interface Core {
   /** Set while this server must not vote, because it may have lost state. */
   admission: Admission | undefined;
   /** Set while this server may have voted in later terms than it knows of. */
-  doubt: Doubt | undefined;
+  termCheck: TermCheck | undefined;
   /** The current term and this server's vote in it, which may not be durable yet. */
   vote: Vote;
   state: Follower | Candidate | Leader;
@@ -116,7 +116,7 @@ export interface Admission {
 }
 
 /** A restarted server's search for elections that it has forgotten. See term-skip.ts. */
-export interface Doubt {
+export interface TermCheck {
   /** The servers that have shown no later term than this server's. */
   readonly heard: Set<ServerId>;
   askAt: Instant;

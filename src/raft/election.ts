@@ -93,7 +93,7 @@ function startPreVote(core: Core): void {
     term: (currentTerm(core) + 1) as Term,
     granted: new Set(),
     consents: new Map(),
-    skipsTerms: core.doubt !== undefined,
+    skipsTerms: core.termCheck !== undefined,
     disruptLeader: false,
     voteWrite: 0,
     electionAt: after(core.now, drawElectionMs(core)),
@@ -122,7 +122,7 @@ function askAgainMs(core: Core, { asked, kind }: Candidate): number {
 function startElection(
   core: Core,
   disruptLeader: boolean,
-  skipsTerms = core.doubt !== undefined,
+  skipsTerms = core.termCheck !== undefined,
 ): void {
   const term = skipsTerms ? drawTerm(core, currentTerm(core)) : ((currentTerm(core) + 1) as Term);
   setVote(core, { term, votedFor: core.options.id });
@@ -220,7 +220,7 @@ export function onRequestVote(core: Core, from: Sender, message: RequestVote): v
     respond(core, from, message, false);
     return;
   }
-  const mayHaveVoted = core.doubt !== undefined && message.skipsTerms !== true;
+  const mayHaveVoted = core.termCheck !== undefined && message.skipsTerms !== true;
   if (message.preVote) {
     // The rejection makes the candidate try again from the drawn term.
     if (mayHaveVoted && message.term > currentTerm(core) && isUpToDate(core, message))

@@ -65,7 +65,7 @@ export function tickInquiry(core: Core): void {
       disruptLeader: false,
       preVote: true,
       inquiry: inquiry.number,
-      ...(core.doubt && { skipsTerms: true }),
+      ...(core.termCheck && { skipsTerms: true }),
     });
   }
 }

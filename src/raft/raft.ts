@@ -62,7 +62,7 @@ import {
 import { spaceIn } from './space.ts';
 import { plainFormat } from './state-format.ts';
 import { type RaftStatus, statusOf } from './status.ts';
-import { newDoubt, reviewDoubt } from './term-skip.ts';
+import { advanceTermCheck, newTermCheck } from './term-skip.ts';
 import { isCredible } from './terms.ts';
 import { Timing } from './timing.ts';
 import { advanceTransfer, handOverAsWitness, onTransfer } from './transfer.ts';
@@ -125,7 +125,7 @@ export class Raft {
       suspendedMs: 0,
       formerPromiseUntil: after(heardAt, options.maxPromiseMs),
       admission: start.awaitsAdmission ? newAdmission(random) : undefined,
-      doubt: options.maxTermSkip > 0 && !isNew && hasPeers ? newDoubt() : undefined,
+      termCheck: options.maxTermSkip > 0 && !isNew && hasPeers ? newTermCheck() : undefined,
       vote,
       state: {
         kind: 'follower',
@@ -291,7 +291,7 @@ function handle(core: Core, event: Event): void {
       return;
     case 'receive':
       receive(core, event.from, event.message);
-      reviewDoubt(core, event.from, event.message);
+      advanceTermCheck(core, event.from, event.message);
       return;
     case 'propose':
       onPropose(core, event);

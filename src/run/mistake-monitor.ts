@@ -3,7 +3,7 @@ import type { MappedFile } from './mapped-file.ts';
 
 const intervalMs = 1000;
 /** A suspicious event is reported after this long, unless an innocent explanation has turned up. */
-const doubtMs = 3000;
+const graceMs = 3000;
 /** A program may open its database late, but after this long the user should know that it has not. */
 const warnAfterMs = 60_000;
 
@@ -80,7 +80,7 @@ export class MistakeMonitor {
   #check(now: number): void {
     const isIdle =
       now - this.#startedAt >= warnAfterMs && !this.#files.some(({ wasOpened }) => wasOpened);
-    const other = now - (this.#unmapped?.at ?? now) >= doubtMs ? this.#unmapped?.path : undefined;
+    const other = now - (this.#unmapped?.at ?? now) >= graceMs ? this.#unmapped?.path : undefined;
     for (const [index, suspicion] of this.#suspicions.entries()) {
       const file = this.#files[index] as MappedFile;
       const wasRead = takeUnexcusedRead(suspicion, now);
@@ -114,12 +114,12 @@ export class MistakeMonitor {
   }
 }
 
-/** Forgets the events that are no longer in doubt, and returns true if they include a real read. */
+/** Forgets the events whose grace period is over, and returns true if they include a real read. */
 function takeUnexcusedRead({ probes, reads }: Suspicion, now: number): boolean {
   const excused = Math.min(reads.length, probes.length);
   for (const times of [reads, probes]) times.splice(0, excused);
   const expire = (times: number[]) =>
-    times.splice(0, times.filter((at) => now - at >= doubtMs).length);
+    times.splice(0, times.filter((at) => now - at >= graceMs).length);
   expire(probes);
   return expire(reads).length > 0;
 }

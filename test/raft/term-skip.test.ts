@@ -46,7 +46,7 @@ t.test('a follower that has heard from a majority skips no terms', async (t) => 
   t.equal(nextTerm(restarted().hear().vote(3, { term: 3, granted: false })), 503);
 });
 
-t.test('a term that was drawn after the restart ends the doubt', async (t) => {
+t.test('a term that was drawn after the restart ends the check', async (t) => {
   const transfer = { preVote: false, disruptLeader: true };
   const grantsNext = (server: SingleServer) => {
     server.ask({ ...transfer, term: 77, skipsTerms: true }, 1);

@@ -26,10 +26,10 @@ export class ClusterContact {
 
   /**
    * Runs `confirm` periodically until `stop` is called.
-   * @param onDoubt called after each failed attempt while the last confirmation is older than
+   * @param onStale called after each failed attempt while the last confirmation is older than
    * `staleAfterMs`
    */
-  start(onDoubt: () => void): void {
+  start(onStale: () => void): void {
     const startedAt = performance.now();
     let isAsking = false;
     const checkContact = async (): Promise<void> => {
@@ -38,7 +38,7 @@ export class ClusterContact {
       const isConfirmed = await this.confirm();
       isAsking = false;
       const since = Math.max(startedAt, this.confirmedAt);
-      if (!isConfirmed && performance.now() - since > staleAfterMs) onDoubt();
+      if (!isConfirmed && performance.now() - since > staleAfterMs) onStale();
     };
     this.#timer = setInterval(checkContact, confirmMs).unref();
     void checkContact();

@@ -169,8 +169,8 @@ class DumpSource {
   /** Tells the user if what was dumped may be out of date. */
   warnIfStale(): void {
     if (this.#isCurrent !== false) return;
-    const doubt = `${this.#from} cannot confirm that it is up to date`;
-    say(this.#terminal, `warning: ${doubt}, so the dump may lack acknowledged writes`);
+    const cause = `${this.#from} cannot confirm that it is up to date`;
+    say(this.#terminal, `warning: ${cause}, so the dump may lack acknowledged writes`);
   }
 
   async #catchUp(): Promise<void> {

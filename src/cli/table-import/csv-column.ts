@@ -210,7 +210,8 @@ export class CsvColumn {
     const isProven = this.#isMarkNamed || marks.some((mark) => this.proofOf(mark));
     const isAmbiguous = (this.ambiguous['.'] ?? this.ambiguous[',']) !== undefined;
     return marks.some(
-      (mark) => this.hasNumbersWith(mark) && ((isAmbiguous && !isProven) || this.#doubtWith(mark)),
+      (mark) =>
+        this.hasNumbersWith(mark) && ((isAmbiguous && !isProven) || this.#reasonForText(mark)),
     );
   }
 
@@ -218,7 +219,7 @@ export class CsvColumn {
    * If the cells could be stored as numbers, but only on a guess or with a loss, returns the reason.
    * An existing column's numeric type settles the question.
    */
-  #doubtWith(mark: DecimalMark): string | undefined {
+  #reasonForText(mark: DecimalMark): string | undefined {
     const reading = this.#readings[mark];
     const { kinds, notation, rounded, zeros } = reading;
     if (this.isNumeric || this.#isTextual || kinds.hasText) return undefined;
@@ -246,8 +247,8 @@ export class CsvColumn {
         `${name} has mostly numbers, and is TEXT because of ${shown(stray)} (see --null)`,
       );
     }
-    const doubt = this.#doubtWith(this.#readings[mark].kinds.hasText ? ',' : mark);
-    if (doubt !== undefined) warnings.push(`${name} is TEXT, because ${doubt}`);
+    const reason = this.#reasonForText(this.#readings[mark].kinds.hasText ? ',' : mark);
+    if (reason !== undefined) warnings.push(`${name} is TEXT, because ${reason}`);
     return warnings;
   }
 
@@ -260,7 +261,7 @@ export class CsvColumn {
   typeWith(mark: DecimalMark): 'INTEGER' | 'REAL' | 'TEXT' | 'BLOB' | 'empty' {
     const { all, blobs } = this.#counts;
     const { type } = this.#readings[mark].kinds;
-    if (this.#isTextual || this.#doubtWith(mark)) return 'TEXT';
+    if (this.#isTextual || this.#reasonForText(mark)) return 'TEXT';
     if (blobs > 0 && blobs === all) return 'BLOB';
     return type === 'mixed' ? 'TEXT' : type;
   }

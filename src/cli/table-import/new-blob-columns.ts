@@ -29,11 +29,11 @@ export async function withBlobColumns(
   // An empty column may be the one that is meant.
   const isOnly = valid.length === 1 && !columns.some(({ isEmpty }) => isEmpty);
   const chosen = isOnly ? valid : valid.filter(({ isPadded }) => isPadded);
-  const doubtful = valid.filter((one) => !chosen.includes(one)).map(({ name }) => name);
-  const doubt = `the values in ${doubtful.join(', ')} may be ${blobs} or plain text`;
+  const ambiguous = valid.filter((one) => !chosen.includes(one)).map(({ name }) => name);
+  const problem = `the values in ${ambiguous.join(', ')} may be ${blobs} or plain text`;
   const remedy = 'create the table first, and declare the columns with blobs as BLOB';
-  if (chosen.length === 0 && doubtful.length > 0) throw new UsageError(`${doubt}: ${remedy}`);
-  const warnings = doubtful.length > 0 ? [`${doubt}, and were stored as text: ${remedy}`] : [];
+  if (chosen.length === 0 && ambiguous.length > 0) throw new UsageError(`${problem}: ${remedy}`);
+  const warnings = ambiguous.length > 0 ? [`${problem}, and were stored as text: ${remedy}`] : [];
   if (valid.length === 0) warnings.push(`--blobs had no effect, because no column holds ${blobs}`);
   const isBlob = columns.map((one) => chosen.includes(one));
   const decoded = (row: Row): Row =>

@@ -256,10 +256,10 @@ function applyPostponed(connection: CoreConnection): void {
     .filter(isDue)
     .flatMap((one) => (one.isApplied ? one : applyActions(connection, one, 'orphans')));
   // Kept rows upset SQLite's counter (see `refill`), so check what it may have missed.
-  const doubtful = keys
+  const suspects = keys
     .filter(({ child }) => hasViolated || created.includes(foldCase(child)))
     .filter(({ child, parent }) => child === parent || !exempt.includes(foldCase(parent)));
-  const key = owed.find(isDue) ?? doubtful.find((one) => hasOrphans(connection, one, oldOrphans));
+  const key = owed.find(isDue) ?? suspects.find((one) => hasOrphans(connection, one, oldOrphans));
   const reason = `rows of ${key?.child} refer to rows of ${key?.parent} that are gone`;
   if (key) throw foreignKeyError(`${reason.toLowerCase()}, so the transaction was rolled back`);
 }

@@ -93,7 +93,7 @@ function normalizeQuery(sql: Uint8Array, lexer: SqlLexer, names: readonly number
   };
   const first = new QueryNormalizer(sql, lexer, text, isName);
   first.run();
-  if (!first.hasDoubtfulString) return known === undefined && !first.hasKeptLiteral;
+  if (!first.hasAmbiguousString) return known === undefined && !first.hasKeptLiteral;
   // An alias can be used before it is declared, so it takes a second pass to recognize it.
   known = new Set([...names, ...first.declared]);
   text.length = length;

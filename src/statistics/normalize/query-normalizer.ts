@@ -35,7 +35,7 @@ export class QueryNormalizer {
   /** The hashes of the names that the statement declares or uses in places reserved for names. */
   readonly declared: number[] = [];
   /** True if a double-quoted token was taken for a string. */
-  hasDoubtfulString = false;
+  hasAmbiguousString = false;
   /** True if a number or a single-quoted token was kept, because it names something. */
   hasKeptLiteral = false;
   readonly #sql: Uint8Array;
@@ -167,7 +167,7 @@ export class QueryNormalizer {
     } else if (quote !== 0x22 || this.#isQualifierOrCall() || this.#isName(hash())) {
       this.#keep('operator');
     } else {
-      this.hasDoubtfulString = true;
+      this.hasAmbiguousString = true;
       this.#replace('?');
     }
   }

@@ -65,7 +65,7 @@ function Workbench({ database, draft, status, table }: WorkbenchProps) {
   const editor = useRef<EditorHandle>(null);
   const [hasSelection, setHasSelection] = useState(false);
   const [isStored, setStored] = useState(true);
-  const [doubt, setDoubt] = useState<{ reason: string; script: Script }>();
+  const [warning, setWarning] = useState<{ reason: string; script: Script }>();
   const [, setRevision] = useState(0);
   const rerender = (): void => setRevision((last) => last + 1);
   const schema = useSchema(database, status);
@@ -80,9 +80,9 @@ function Workbench({ database, draft, status, table }: WorkbenchProps) {
     const last = runs.get(draft);
     if (editor.current === null || (last !== undefined && last.outcome === undefined)) return;
     const script = { ...editor.current.chosen(), prefix };
-    const reason = last?.doubtAbout(script);
+    const reason = last?.repeatWarningFor(script);
     if (reason === undefined) start(script);
-    else setDoubt({ reason, script });
+    else setWarning({ reason, script });
   };
   // A table's query runs when the page opens, unless the user has edited it.
   useEffect(() => {
@@ -162,13 +162,13 @@ function Workbench({ database, draft, status, table }: WorkbenchProps) {
         )}
         {results}
       </div>
-      {doubt && (
+      {warning && (
         <Confirm
           title="Run this script again?"
-          text={doubt.reason}
+          text={warning.reason}
           action="Run again"
-          run={async () => start(doubt.script)}
-          close={() => setDoubt(undefined)}
+          run={async () => start(warning.script)}
+          close={() => setWarning(undefined)}
         />
       )}
     </section>

@@ -39,7 +39,7 @@ export function TablePage({ live, database, table, parameters }: TablePageProps)
   const rows = useLiveRows(database, table, viewOf(new URLSearchParams(settled)));
   const { shown, problem } = rows;
   const silence = rows.isSilent ? 'The server has stopped confirming these rows.' : undefined;
-  const doubt = stalenessReason(live) ?? silence;
+  const staleness = stalenessReason(live) ?? silence;
   const total = useRowCount(database, shown, live.status);
   const [added, setAdded] = useState<AddedRow>();
   const [openRow, setOpenRow] = useState<OpenRow>();
@@ -77,7 +77,7 @@ export function TablePage({ live, database, table, parameters }: TablePageProps)
     mayWrite === false ? 'You have read-only access.' : shown && whyReadOnly(shown.table);
   const isLoaded =
     shown && rows.isFollowing && String(parametersOf(shown.view)) === String(parametersOf(view));
-  const freshness = (problem ?? doubt) ? 'Not current' : isLoaded ? 'Live' : 'Loading…';
+  const freshness = (problem ?? staleness) ? 'Not current' : isLoaded ? 'Live' : 'Loading…';
   const addFilter = (column = ''): void =>
     change({ filters: [...view.filters, { column, operator: '=', text: '' }], page: view.page });
   return (
@@ -96,9 +96,9 @@ export function TablePage({ live, database, table, parameters }: TablePageProps)
       </div>
       {/* An unresponsive server is already reported at the top of every page. */}
       {problem && !live.problem && <Notice tone="bad">{problem}</Notice>}
-      {doubt && !problem && !live.problem && (
+      {staleness && !problem && !live.problem && (
         <Notice tone="warn">
-          {doubt} {shown && 'The rows may be out of date.'}
+          {staleness} {shown && 'The rows may be out of date.'}
         </Notice>
       )}
       {added && shown && !openRow && (

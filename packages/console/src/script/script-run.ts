@@ -35,7 +35,7 @@ export class ScriptRun {
   }
 
   /** Notes a request to run a script next, and returns why it might repeat a write by accident. */
-  doubtAbout({ prefix, text }: Script): string | undefined {
+  repeatWarningFor({ prefix, text }: Script): string | undefined {
     if (text !== this.#script.text || prefix !== this.#script.prefix) return undefined;
     if (this.outcome?.isUnknown) return 'Its last run may or may not have been committed.';
     const isSoon = Date.now() - this.#touchedAt < accidentMs;

@@ -145,7 +145,8 @@ async function planReturn(
       },
     };
   }
-  if (!fresh) throw new StartFailure(await withDoubt(contradiction, directory, disk, remembered));
+  if (!fresh)
+    throw new StartFailure(await withDamageHint(contradiction, directory, disk, remembered));
   if (isMember) throw new StartFailure(contradiction);
   return undefined;
 }
@@ -254,7 +255,7 @@ async function checkOwnId(directory: DirectoryView, disk: Disk, self: Identity):
 }
 
 /** info.yaml has no checksum, so damage to it can pass for a wrong --id or --address. */
-async function withDoubt(
+async function withDamageHint(
   contradiction: string,
   directory: DirectoryView,
   disk: Disk,

@@ -62,8 +62,8 @@ export class CloneGuard {
   readonly #deps: CloneGuardDependencies;
   #verdict: CloneVerdict = { kind: 'genuine' };
   #isOnlyMember = false;
-  /** The time at which a doubt that `expires` stops counting. */
-  #doubtEndsAt: number | undefined;
+  /** The time at which an uncertainty that `expires` stops counting. */
+  #uncertaintyEndsAt: number | undefined;
 
   constructor(deps: CloneGuardDependencies) {
     this.#deps = deps;
@@ -106,7 +106,7 @@ export class CloneGuard {
     const isNamed = isIP(hostOf(identity.address) ?? '::') === 0;
     if (!isMoving && !isNamed && !listensElsewhere) return;
     const verdict = await this.#check(isMoving ? askTimeoutMs : startTimeoutMs);
-    // No member can have reached this server, which is not listening yet, so a doubt is no news.
+    // No member can have reached this server, which is not listening yet, so uncertainty is no news.
     if (verdict.kind === 'unsure')
       this.#verdict = { ...verdict, because: 'it is asking the members' };
     else await this.#adopt(verdict);
@@ -179,7 +179,7 @@ export class CloneGuard {
     const { hasNewHost, rules, ...status } = await raft.status();
     const self = { address, id, cluster, run, lineage: rules?.lineage };
     const wasDialed = this.#verdict.kind === 'unsure' && status.wasDialed;
-    const isOverdue = clock.now() >= (this.#doubtEndsAt ?? Number.POSITIVE_INFINITY);
+    const isOverdue = clock.now() >= (this.#uncertaintyEndsAt ?? Number.POSITIVE_INFINITY);
     const evidence = { self, members, former, listed, sightings, hasNewHost, wasDialed, isOverdue };
     const verdict = cloneVerdict(evidence);
     // A member refuses the move of an outdated directory, and so cannot tell it by a connection.
@@ -194,7 +194,7 @@ export class CloneGuard {
     const { clock, logger, marker, onWaiting } = this.#deps;
     if (verdict.kind === 'clone') await marker.write(verdict.original);
     if (verdict.kind === 'unsure' && verdict.expires)
-      this.#doubtEndsAt ??= clock.now() + companionsMs;
+      this.#uncertaintyEndsAt ??= clock.now() + companionsMs;
     const before = this.because;
     this.#verdict = verdict;
     if (this.state === 'isolated') logger.warn({ because: this.advice }, 'this server is a clone');

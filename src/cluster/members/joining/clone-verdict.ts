@@ -25,7 +25,7 @@ export interface CloneEvidence {
   readonly hasNewHost: boolean;
   /** Whether a member has opened a Raft connection to this process. */
   readonly wasDialed: boolean;
-  /** Whether the time for a doubt that `expires` is up. */
+  /** Whether the time for an uncertainty that `expires` is up. */
   readonly isOverdue: boolean;
 }
 
@@ -52,8 +52,10 @@ export function cloneVerdict(given: CloneEvidence): CloneVerdict {
   const original = runningTwin(evidence) ?? rememberedTwin(evidence);
   if (original !== undefined) return { kind: 'clone', original };
   const { former } = evidence;
-  const doubt = former === undefined ? doubtAboutHost(evidence) : doubtAboutMove(evidence, former);
-  if (doubt && !(doubt.expires && given.isOverdue)) return { kind: 'unsure', ...doubt };
+  const uncertainty =
+    former === undefined ? uncertaintyAboutHost(evidence) : uncertaintyAboutMove(evidence, former);
+  if (uncertainty && !(uncertainty.expires && given.isOverdue))
+    return { kind: 'unsure', ...uncertainty };
   if (former === undefined) return { kind: 'genuine' };
   const reports = relevant.flatMap(([, { report }]) => report ?? []);
   const unheard = given.members
@@ -62,7 +64,7 @@ export function cloneVerdict(given: CloneEvidence): CloneVerdict {
   return { kind: 'genuine', unheard };
 }
 
-type Doubt = Omit<Extract<CloneVerdict, { kind: 'unsure' }>, 'kind'>;
+type Uncertainty = Omit<Extract<CloneVerdict, { kind: 'unsure' }>, 'kind'>;
 
 const advice = 'If it is a clone, stop it and run `dqlited recover --new-archive`';
 
@@ -114,7 +116,7 @@ function listsMember({ listed, members, sightings }: CloneEvidence): boolean {
 }
 
 /** An address belongs to the process that the members reach there. */
-function doubtAboutHost(evidence: CloneEvidence): Doubt | undefined {
+function uncertaintyAboutHost(evidence: CloneEvidence): Uncertainty | undefined {
   const { hasNewHost, self, sightings, wasDialed } = evidence;
   const found = [...sightings.values()].flatMap(({ reaches }) => reaches ?? []);
   const isReached = wasDialed || found.some((one) => one !== 'nobody' && one.run === self.run);
@@ -124,7 +126,7 @@ function doubtAboutHost(evidence: CloneEvidence): Doubt | undefined {
   };
 }
 
-function doubtAboutMove(evidence: CloneEvidence, former: string): Doubt | undefined {
+function uncertaintyAboutMove(evidence: CloneEvidence, former: string): Uncertainty | undefined {
   const { listed, members, sightings, wasDialed } = evidence;
   const there = sightings.get(former);
   if (there !== undefined && there.report === undefined) {
