@@ -9,7 +9,11 @@ import { RequestLoop } from './request-loop.ts';
 import { coreHandlers, type FeatureHandlers, type Handlers } from './requests/handlers.ts';
 import { blockersOf } from './sessions/blockers.ts';
 import { ClientMemory } from './sessions/client-memory.ts';
-import { ConnectionLimits, type ConnectionUse, type Place } from './sessions/connection-limits.ts';
+import {
+  ConnectionLimits,
+  type ConnectionPurpose,
+  type Place,
+} from './sessions/connection-limits.ts';
 import { EngineInUse } from './sessions/engine-in-use.ts';
 import { RequestTrace } from './sessions/request-trace.ts';
 import type { Session } from './sessions/session.ts';
@@ -138,7 +142,7 @@ export class Gateway implements LeadershipListener {
   accept(output: Output, identity: Identity): RequestLoop {
     const connection = this.nextConnectionId();
     const events = {
-      admit: (session: Session, use: ConnectionUse) => this.#admit(session, use),
+      admit: (session: Session, use: ConnectionPurpose) => this.#admit(session, use),
       setParked: (session: Session, isParked: boolean) => this.#setParked(session, isParked),
       ended: (session: Session) => this.#forget(session, connection),
     };
@@ -181,7 +185,7 @@ export class Gateway implements LeadershipListener {
     this.shared.sqlThreads.closeIdle(name);
   }
 
-  #admit(session: Session, use: ConnectionUse): void {
+  #admit(session: Session, use: ConnectionPurpose): void {
     const { isInProcess, refusal } = session.output;
     if (refusal !== undefined) throw DqliteError.of(refusal);
     if (isInProcess) return;

@@ -32,8 +32,8 @@ export function nextRestart(
   to?: string,
   installed?: string,
 ): NextRestart {
-  const detour = detourOf(overview, to);
-  if (detour !== undefined) return { safe: false, next: undefined, reason: detour };
+  const advice = adviceIfReleaseIsSkipped(overview, to);
+  if (advice !== undefined) return { safe: false, next: undefined, reason: advice };
   if (to === undefined)
     return finished(overview, installed) ?? restartOf(overview, nextOf(overview));
   const { leader, members } = overview;
@@ -47,7 +47,10 @@ export function nextRestart(
 }
 
 /** Returns the advice for an upgrade or downgrade that would skip the previous release. */
-function detourOf({ members }: ClusterOverview, to: string | undefined): string | undefined {
+function adviceIfReleaseIsSkipped(
+  { members }: ClusterOverview,
+  to: string | undefined,
+): string | undefined {
   const isTooOld = (version: string | undefined): boolean =>
     Boolean(version) && compareVersions(version ?? '', previousRelease) < 0;
   if (isTooOld(to)) {

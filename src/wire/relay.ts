@@ -7,7 +7,7 @@ import type { Dial } from './socket.ts';
 
 /**
  * How long a direct attempt runs before a relay is tried. It gets as long again once the relay has
- * shown that the leader is alive, so that a leader's short pause leaves no clients on a detour.
+ * shown that the leader is alive, so that a leader's short pause leaves no clients on a relay.
  */
 const headStartMs = 250;
 /** How long an address that has swallowed an attempt gets no head start. */

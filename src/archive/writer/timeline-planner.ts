@@ -124,12 +124,12 @@ export class TimelinePlanner {
     const number = isFirst ? 1 : numberOf(isOvertaken ? begun : timeline.name) + 1;
     const beganMs = wallClockMs();
     const completeMs = ownWatermark?.completeMs ?? 0;
-    // Estimate when the cluster's history departed from the previous timeline. If the two have
+    // Estimate when the cluster's history diverged from the previous timeline. If the two have
     // diverged, that happened no later than when this server started. Otherwise, use the time at
     // which the previous timeline ends.
     const changedMs =
       cause === 'diverged' ? Math.floor(beganMs - (clock.now() - startedAt)) : end.timeMs;
-    const departedMs = Math.min(beganMs, changedMs);
+    const divergedMs = Math.min(beganMs, changedMs);
     const start: TimelineStart = {
       cause,
       damage: cause === 'gap' ? damage : undefined,
@@ -137,7 +137,7 @@ export class TimelinePlanner {
       beganMs,
       // Diverged histories can overlap in time, if another cluster kept writing the previous one.
       // Preserve that overlap, so that a restore can tell that its target time is ambiguous.
-      currentFromMs: cause === 'diverged' ? departedMs : Math.max(completeMs, departedMs),
+      currentFromMs: cause === 'diverged' ? divergedMs : Math.max(completeMs, divergedMs),
       previous: {
         timeline: timeline.name,
         index: ownWatermark?.index ?? end.index,

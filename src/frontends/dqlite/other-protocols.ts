@@ -143,7 +143,7 @@ export class OtherProtocols {
   ): void {
     const { accept, adoptTls, audit } = this.#deps;
     if (isFromServer(first) && adoptTls(socket, first)) {
-      slot.took(0);
+      slot.releaseAfterDelay(0);
       return;
     }
     socket.unshift(first);
@@ -156,7 +156,7 @@ export class OtherProtocols {
     acceptor.accept(
       socket,
       (secure, client) => {
-        if (client.certificate !== undefined) slot.leave();
+        if (client.certificate !== undefined) slot.release();
         secured(accept(secure, { ...origin, tls: client }));
       },
       (error) => {
@@ -164,7 +164,7 @@ export class OtherProtocols {
         audit.record('refused', { client: origin.address, reason });
       },
     );
-    process.nextTick(() => slot.took(performance.now() - startedAt));
+    process.nextTick(() => slot.releaseAfterDelay(performance.now() - startedAt));
   }
 
   #refuse(socket: Socket, { address }: ClientOrigin, reason: string, response?: string | Buffer) {

@@ -9,7 +9,7 @@ import type { Steps } from '../waiting/task.ts';
 import type { Stopped } from './attempt.ts';
 import { type ExecutionContext, sessionSurvives } from './context.ts';
 import { restart } from './replay-here.ts';
-import { type Departure, submit, type ThreadCall } from './thread-call.ts';
+import { type Handoff, submit, type ThreadCall } from './thread-call.ts';
 
 /*
  * A long read goes to an SQL thread alone. In a transaction, it takes along the snapshot and a copy
@@ -51,11 +51,11 @@ export function viewOfTransaction(context: ExecutionContext, stopped: Stopped): 
 export function* readAlone(
   context: ExecutionContext,
   statement: Statement | undefined,
-  departure: Departure & { readonly stopped: Stopped },
+  handoff: Handoff & { readonly stopped: Stopped },
   { uncommitted, version }: View,
 ): Steps<boolean> {
   const { connection, record, sqlThreads, tally, transaction } = context;
-  const { stopped } = departure;
+  const { stopped } = handoff;
   const { touched } = connection;
   const { rowsSent } = tally;
   // A second run, as a write, would find the state in which the first has left the session's C
@@ -70,7 +70,7 @@ export function* readAlone(
   transaction.limitValidation('replayOnThread');
   let call: ThreadCall | undefined;
   try {
-    call = yield* submit(context, stopped.text, version, mode, departure);
+    call = yield* submit(context, stopped.text, version, mode, handoff);
     const done = yield* call.sendRows(statement && record);
     touched?.addAll(done?.touched);
     if (statement === undefined) return true;

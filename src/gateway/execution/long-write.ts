@@ -5,7 +5,7 @@ import type { ThreadStatement } from '../../sql/thread/sql-threads.ts';
 import type { Steps } from '../waiting/task.ts';
 import type { StatementResult, Stopped } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
-import { type Departure, submit, type ThreadCall } from './thread-call.ts';
+import { type Handoff, submit, type ThreadCall } from './thread-call.ts';
 
 /*
  * A write that is too long for the main thread runs optimistically. It starts without the write
@@ -28,7 +28,7 @@ const maxAttempts = 3;
 const maxOptimisticMs = 1000;
 
 /** An autocommit write that the main thread has abandoned. */
-export interface Write extends Departure {
+export interface Write extends Handoff {
   readonly stopped: Stopped;
   readonly wantsRows: boolean;
 }

@@ -68,7 +68,8 @@ export function place(
   if (transaction.kind !== 'open') {
     if (obstacle === undefined) return 'main';
     if (work === 'query' || statement.isOnlyCompiled) return 'alone';
-    // Such a write is probably short. And C extensions would notice a second attempt.
+    // Take the lock: a write that only calls foreign code is probably short, and a C extension must
+    // not run twice.
     if (obstacle === 'foreignCode' || session.foreignCode === 'stateful') return 'locked';
     return 'optimistic';
   }

@@ -34,7 +34,7 @@ export function* runOnThread(
   try {
     const usesTemporary =
       (transaction.isOpen && !isQuery) || mayUseTemporary(context, text.sql, own?.connectionBound);
-    const departure = { stopped, usesTemporary, wantsRows };
+    const handoff = { stopped, usesTemporary, wantsRows };
     let statement: StatementFacts = { work, obstacle, usesTemporary };
     let route = place(statement, transaction.state, facts);
     if (route === 'alone') {
@@ -42,14 +42,13 @@ export function* runOnThread(
       const view = isOpen
         ? viewOfTransaction(context, stopped)
         : { version: pinned ?? database.committed };
-      if (view && (yield* readAlone(context, isOpen ? own : undefined, departure, view)))
-        return sent;
+      if (view && (yield* readAlone(context, isOpen ? own : undefined, handoff, view))) return sent;
       statement = view ? { ...statement, work: 'write' } : { ...statement, lacksView: true };
       route = place(statement, transaction.state, facts);
     }
     if (route === 'locked' || route === 'optimistic') {
       tally.writes ||= isQuery;
-      return yield* (route === 'locked' ? writeLocked : writeOptimistically)(context, departure);
+      return yield* (route === 'locked' ? writeLocked : writeOptimistically)(context, handoff);
     }
     const snapshot = connection.concurrent?.version() ?? connection.version ?? stopped.version;
     if (route === 'lockAndMove') {

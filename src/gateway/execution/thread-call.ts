@@ -24,7 +24,7 @@ import { ThreadDeadline } from './thread-deadline.ts';
 import type { TransactionRecord } from './transaction-record.ts';
 
 /** What a statement takes from the main thread to an SQL thread. */
-export interface Departure {
+export interface Handoff {
   /** The abandoned attempt, if there was one. */
   readonly stopped?: Stopped | undefined;
   /** False if the thread needs no copy of the session's temporary tables. */
@@ -41,7 +41,7 @@ export function* submit(
   text: BoundText,
   version: Version | 'head' | undefined,
   mode: JobMode,
-  { stopped, usesTemporary = true }: Departure = {},
+  { stopped, usesTemporary = true }: Handoff = {},
 ): Steps<ThreadCall> {
   const { connection, database, requester, sqlThreads } = context;
   const pinned = typeof version === 'object' ? version : undefined;

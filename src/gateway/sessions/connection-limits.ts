@@ -5,7 +5,7 @@ import type { SqlStateMachine } from '../../replica/state-machine.ts';
 import { holderKey, type Identity, manages } from '../access/access.ts';
 
 /** What a client needs a connection for. */
-export interface ConnectionUse {
+export interface ConnectionPurpose {
   readonly identity: Identity;
   /** As in requests, the name is decoded as Latin-1. Undefined if this server cannot see it. */
   readonly database?: string | undefined;
@@ -65,7 +65,7 @@ export class ConnectionLimits {
    * @param before the client's present place, which is released unless this throws
    * @throws DqliteError `tooManyConnections`, `connectionsReserved`, `tooManyToDatabase`
    */
-  take(use: ConnectionUse, before?: Place): Place {
+  take(use: ConnectionPurpose, before?: Place): Place {
     const place = { owner: ownerOf(use), isSession: use.database !== undefined };
     if (before?.owner === place.owner && before.isSession === place.isSession) return before;
     this.release(before);
@@ -149,7 +149,7 @@ export class ConnectionLimits {
  * Returns the database for which a connection counts, or else its client if that may not open the
  * database. The work of an operator or of the server itself counts apart from the database's clients.
  */
-function ownerOf({ administers, database = anyDatabase, identity }: ConnectionUse): string {
+function ownerOf({ administers, database = anyDatabase, identity }: ConnectionPurpose): string {
   const { rights } = identity;
   if (database === anyDatabase && rights?.changesCluster === true) return anyDatabase;
   const name = importTargetOf(database) ?? database;

@@ -29,7 +29,7 @@ import type { Interruption } from '../ports/session-status.ts';
 import { type Steps, Task } from '../waiting/task.ts';
 import { resultOf, waitFor, waitForTurn } from '../waiting/waits.ts';
 import { type MemoryHolder, MemoryShare, unsentPollMs } from './client-memory.ts';
-import type { ConnectionUse } from './connection-limits.ts';
+import type { ConnectionPurpose } from './connection-limits.ts';
 import { beforeDrop, dropScratchOf } from './drop-hook.ts';
 import { Input } from './input.ts';
 import type { NewContent } from './new-content.ts';
@@ -50,7 +50,7 @@ export interface SessionEvents {
   /** Called when a request that had to wait has completed, so that the next one can start. */
   requestEnded(): void;
   /** See `Session.admit`. */
-  admit(session: Session, use: ConnectionUse): void;
+  admit(session: Session, use: ConnectionPurpose): void;
   /** See `Session.park`. */
   setParked(session: Session, isParked: boolean): void;
   ended(session: Session): void;

@@ -5,12 +5,12 @@ export interface HandshakeSlot {
   /**
    * Releases the slot immediately. Call it when the client has presented an accepted certificate.
    */
-  leave(): void;
+  release(): void;
   /**
    * Reports the CPU time that the handshake used, and schedules the delayed release of the slot.
-   * Call it exactly once, unless the slot has already been released with `leave`.
+   * Call it exactly once, unless the slot has already been released with `release`.
    */
-  took(ms: number): void;
+  releaseAfterDelay(cpuMs: number): void;
 }
 
 /**
@@ -105,28 +105,28 @@ export class HandshakeSlots {
     let isTaken = true;
     let timer: NodeJS.Timeout | undefined;
     let chargeMs = 0;
-    const release = (): void => {
+    const vacate = (): void => {
       isTaken = false;
       group.taken--;
       this.#schedule();
     };
-    const leave = (): void => {
+    const release = (): void => {
       if (!isTaken) return;
       clearTimeout(timer);
       // Without this refund, busy clients with certificates would make other slots stay taken ever longer.
       group.freeAt -= chargeMs;
-      release();
+      vacate();
     };
-    const took = (ms: number): void => {
+    const releaseAfterDelay = (cpuMs: number): void => {
       if (!isTaken) return;
       const now = performance.now();
       const at = Math.max(now + unauthenticatedHoldMs, group.freeAt);
       // Stagger the release of the slots when many unauthenticated clients connect at once.
-      chargeMs = Math.max(unauthenticatedHoldMs / this.#capacity, ms / unauthenticatedCpuShare);
+      chargeMs = Math.max(unauthenticatedHoldMs / this.#capacity, cpuMs / unauthenticatedCpuShare);
       group.freeAt = at + chargeMs;
-      timer = setTimeout(release, at - now).unref();
+      timer = setTimeout(vacate, at - now).unref();
     };
-    return { leave, took };
+    return { release, releaseAfterDelay };
   }
 }
 

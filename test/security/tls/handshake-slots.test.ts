@@ -48,13 +48,13 @@ t.test('a client with a certificate frees its place at once, and only once', asy
   await turns(10);
   t.strictSame(started, ['second', 'first']);
   sockets.get('gone')?.destroy();
-  taken.get('first')?.leave();
+  taken.get('first')?.release();
   await turns(10);
   t.strictSame(started.slice(2), ['new']);
-  taken.get('first')?.leave();
+  taken.get('first')?.release();
   await turns(10);
   t.strictSame(started.slice(2), ['new']);
-  taken.get('new')?.leave();
+  taken.get('new')?.release();
   await turns(10);
   t.strictSame(started.slice(2), ['new', 'old']);
 });
@@ -66,7 +66,7 @@ t.test('the places of strangers become free one after the other', async (t) => {
   // Both slots go to unauthenticated clients. The first is released after the minimum hold of one
   // second, and the second 500 ms later, because releases are staggered.
   const now = performance.now();
-  for (const place of taken.values()) place.took(20);
+  for (const place of taken.values()) place.releaseAfterDelay(20);
   const times: number[] = [];
   for (const count of [3, 4]) {
     await until(() => started.length === count);
@@ -94,13 +94,13 @@ t.test("handshakes with a certificate do not prolong a stranger's slot", async (
   const handshake = async (client: string, ms: number): Promise<HandshakeSlot> => {
     enter('a', client);
     await until(() => started.includes(client));
-    taken.get(client).took(ms);
+    taken.get(client).releaseAfterDelay(ms);
     return taken.get(client);
   };
   // This handshake never ends, and so keeps the group alive.
   enter('a', 'pending');
   await turns(10);
-  (await handshake('trusted', 3_600_000)).leave();
+  (await handshake('trusted', 3_600_000)).release();
   await handshake('stranger', 1);
   await handshake('next', 1);
   t.strictSame(started, ['pending', 'trusted', 'stranger', 'next']);
