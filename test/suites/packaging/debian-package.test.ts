@@ -55,6 +55,11 @@ t.test('the Debian package', { skip: debian.missing ?? false }, async (t) => {
     t.match(installed, { code: 0 });
     t.equal(await run('command -v node npm'), '');
     t.match(
+      await run('dpkg --status dqlited'),
+      'libc6 (>= 2.28)',
+      'on whatever glibc it was built',
+    );
+    t.match(
       await run('systemctl show dqlited'),
       /^ActiveState=active$[\s\S]*^UnitFileState=enabled$/m,
     );
@@ -150,6 +155,28 @@ ExecStartPost=+/bin/sh -c 'echo started >>/opt/starts'`);
       );
     },
   );
+
+  await t.test("checks the settings with the service's credentials and name", async (t) => {
+    const key = '/run/credentials/dqlited.service/backup.key';
+    await machine.must(`(umask 077; od -An -N32 -tx1 /dev/urandom | tr -d ' \\n' >/opt/backup.key)
+      echo DQLITED_BACKUP_KEY_FILE=${key} >/opt/dqlited.variables`);
+    const withKey = (source: string) =>
+      dropIn(`LoadCredential=backup.key:${source}
+EnvironmentFile=/opt/%N.variables
+Environment=DQLITED_BACKUP_TO=/var/lib/dqlited-archive/encrypted
+StateDirectory=dqlited-archive`);
+    const before = await run(pid);
+    await withKey('/opt/backup.key');
+    t.match(await configureAgain(), { code: 0 }, 'which the running server does not have yet');
+    const restarted = await run(pid);
+    t.not(restarted, before);
+
+    await withKey('/opt/variables');
+    t.match(await configureAgain(), { code: 1, output: /backup\.key.*old server keeps running/s });
+    t.equal(await run(pid), restarted);
+    t.equal(await run(`nsenter --target ${restarted} --mount cmp ${key} /opt/backup.key`), '');
+    await run('rm /opt/dqlited.variables');
+  });
 
   await t.test('fails to install if the restart fails', async (t) => {
     await dropIn('ExecStartPre=/bin/false');
