@@ -1,21 +1,12 @@
 #!/usr/bin/env node
 /**
- * Builds the Debian package dqlited_VERSION_ARCH.deb and prints its path. Requires dpkg-deb and, for
- * another architecture, cargo and micromamba. The package bundles Node.js, because the versions in
- * Debian and Ubuntu are too old or no longer receive fixes.
+ * Builds the Debian package dqlited_VERSION_ARCH.deb and prints its path. Requires dpkg-deb, cargo
+ * and micromamba. The package bundles Node.js, because the versions in Debian and Ubuntu are too old
+ * or no longer receive fixes.
  *
  * Usage: scripts/deb.mjs [--arch x64|arm64] [--out DIR] [--node FILE] [--version VERSION]
  */
-import {
-  chmodSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
+import { chmodSync, mkdirSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { gzipSync } from 'node:zlib';
@@ -26,10 +17,11 @@ await setUpOrExit();
 const { tsImport } = await import('tsx/esm/api');
 const {
   addProgram,
+  binaries,
   checkArchitecture,
   copy,
+  inTemporaryDirectory,
   licenses,
-  neededGlibc,
   root,
   run,
   shippedNode,
@@ -37,6 +29,10 @@ const {
 } = await tsImport('./packages/program-files.ts', import.meta.url);
 const { architectures, parseArchitecture } = await tsImport(
   './packages/architectures.ts',
+  import.meta.url,
+);
+const { neededGlibc, replaceNativeCode } = await tsImport(
+  './packages/portable-binaries.ts',
   import.meta.url,
 );
 const { Toolchain } = await tsImport('./packages/toolchain.ts', import.meta.url);
@@ -51,18 +47,12 @@ const docs = 'usr/share/doc/dqlited';
  * to bundle.
  */
 function buildPackage({ arch, node, out, version }) {
-  const isCross = arch !== process.arch;
-  const architecture = isCross
-    ? architectures[arch].debian
-    : run('dpkg', '--print-architecture').trim();
-  const tree = mkdtempSync(join(tmpdir(), 'dqlited-deb-'));
-  try {
+  const architecture = architectures[arch].debian;
+  return inTemporaryDirectory((tree) => {
     chmodSync(tree, 0o755);
     addProgram(join(tree, home), { arch, version, node, execNode: `exec /${home}/node` });
-    if (isCross) {
-      new Toolchain(arch).replaceNativeParts(join(tree, home));
-      checkArchitecture(join(tree, home), arch);
-    }
+    replaceNativeCode(join(tree, home), [new Toolchain(arch)]);
+    checkArchitecture(join(tree, home), arch);
     mkdirSync(join(tree, 'usr/bin'));
     symlinkSync('../lib/dqlited/bin/dqlited', join(tree, 'usr/bin/dqlited'));
     addShellHelp(tree, version);
@@ -74,9 +64,7 @@ function buildPackage({ arch, node, out, version }) {
     // Use zstd. xz would make the package a quarter smaller, but would take minutes.
     run('dpkg-deb', '--root-owner-group', '-Zzstd', '--build', tree, file);
     return file;
-  } finally {
-    rmSync(tree, { recursive: true, force: true });
-  }
+  });
 }
 
 /** Adds the man page and the shell completions. */
@@ -121,7 +109,7 @@ function addControl(tree, { architecture, version }) {
     chmodSync(join(tree, 'DEBIAN', name), 0o755);
   }
   write(join(tree, 'DEBIAN/conffiles'), '/etc/dqlited/dqlited.yaml\n');
-  const libraries = `libatomic1, libc6 (>= ${neededGlibc(join(tree, home))}), libgcc-s1, libstdc++6`;
+  const libraries = `libatomic1, libc6 (>= ${neededGlibc(binaries(tree))}), libgcc-s1, libstdc++6`;
   const fields = [
     `Version: ${version}`,
     `Architecture: ${architecture}`,
@@ -146,7 +134,7 @@ const { values } = parseArgs({
   },
 });
 try {
-  const arch = values.arch === undefined ? process.arch : parseArchitecture(values.arch);
+  const arch = parseArchitecture(values.arch);
   const { out, node = await shippedNode(arch), version } = values;
   process.stdout.write(`${buildPackage({ arch, out, node: resolve(node), version })}\n`);
 } catch (error) {

@@ -1,35 +1,22 @@
 /**
- * `npm run package [-- --arch x64|arm64]... [--out DIRECTORY] [--node PROGRAM]` builds the release
- * artifacts, by default for this machine's architecture, and writes their checksums to SHA256SUMS.
- * `--node` names the Node.js executable to bundle. `npm run release` does the same, but only for a
- * commit that has passed every test, and with `--complete`, which covers all architectures and fails
- * instead of leaving out an artifact whose tools are missing.
+ * `npm run package [-- --arch x64|arm64]... [--out DIRECTORY] [--node PROGRAM] [--repository URL]`
+ * builds the release artifacts, by default for this machine's architecture, checks their binaries,
+ * and writes their checksums to SHA256SUMS. `--node` names the Node.js executable to bundle, and
+ * `--repository` the source repository that the npm packages link to. `npm run release` does the
+ * same, but only for a commit that has passed every test, and with `--complete`, which covers all
+ * architectures and fails instead of leaving out an artifact whose tools are missing.
  */
-import { execFileSync, spawnSync } from 'node:child_process';
+import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { architectures, parseArchitecture } from './packages/architectures.ts';
 import { buildLinuxArchive } from './packages/linux-archive.ts';
-import { root, shippedNode } from './packages/program-files.ts';
-
-/** Runs a build command, and returns the file name that it prints on its last line. */
-function make(program: string, ...args: string[]): string {
-  const said = execFileSync(program, args, {
-    cwd: root,
-    encoding: 'utf8',
-    stdio: ['ignore', 'pipe', 'inherit'],
-  });
-  return basename(said.trim().split('\n').at(-1) ?? '');
-}
-
-function npmPackages(out: string): string[] {
-  const workspaces = [[], ['--workspace', '@dqlited/client'], ['--workspace', '@dqlited/kysely']];
-  return workspaces.map((which) =>
-    make('npm', 'pack', '--loglevel=error', '--pack-destination', out, ...which),
-  );
-}
+import { buildNpmPackages } from './packages/npm-packages.ts';
+import { checkPortable } from './packages/portable-binaries.ts';
+import { root, run, shippedNode } from './packages/program-files.ts';
+import { Toolchain } from './packages/toolchain.ts';
 
 /** Returns whether `tools` are installed. If not, it says that `artifact` is left out, or throws. */
 function canBuild(artifact: string, tools: string[], isRequired: boolean): boolean {
@@ -66,24 +53,31 @@ interface Options {
   readonly arch?: string[] | undefined;
   readonly node?: string | undefined;
   readonly complete?: boolean | undefined;
+  readonly repository?: string | undefined;
 }
 
 /** Builds the artifacts, and returns their names. */
-async function buildAll(out: string, { arch, complete = false, node }: Options): Promise<string[]> {
+async function buildAll(out: string, options: Options): Promise<string[]> {
+  const { arch, complete = false, node, repository } = options;
   // One Node.js executable cannot serve several architectures.
   const named = arch ?? (complete && node === undefined ? Object.keys(architectures) : undefined);
-  const targets = named?.map((name) => parseArchitecture(name));
-  const isRequired = complete || targets !== undefined;
-  const hasDebian = canBuild('Debian package', ['dpkg-deb'], complete);
-  const hasArchive = canBuild('Linux archive', ['cargo', 'micromamba'], isRequired);
+  const hasDebian = canBuild('Debian package', ['dpkg-deb', 'cargo', 'micromamba'], complete);
+  const hasNative = canBuild(
+    'Linux archive or prebuilt addon',
+    ['cargo', 'micromamba'],
+    complete || named !== undefined,
+  );
+  const targets = hasNative
+    ? [...new Set(named ?? [process.arch])].map((name) => parseArchitecture(name))
+    : [];
   await buildEngine(complete);
-  const names = npmPackages(out);
-  if (!hasDebian && !hasArchive) return names;
-  for (const target of new Set(targets ?? [undefined])) {
+  const toolchains = targets.map((target) => new Toolchain(target));
+  const names = buildNpmPackages(out, { repository, toolchains });
+  for (const target of targets) {
     const bundled = node === undefined ? await shippedNode(target) : resolve(node);
-    const flags = ['--out', out, '--node', bundled, ...(target ? ['--arch', target] : [])];
-    if (hasDebian) names.push(make(process.execPath, 'scripts/deb.mjs', ...flags));
-    if (hasArchive) names.push(buildLinuxArchive(out, bundled, target));
+    const flags = ['--out', out, '--node', bundled, '--arch', target];
+    if (hasDebian) names.push(basename(run(process.execPath, 'scripts/deb.mjs', ...flags).trim()));
+    names.push(buildLinuxArchive(out, bundled, target));
   }
   return names;
 }
@@ -95,11 +89,15 @@ try {
       complete: { type: 'boolean' },
       node: { type: 'string' },
       out: { type: 'string' },
+      repository: { type: 'string' },
     },
   });
   const out = resolve(values.out ?? join(root, 'release'));
   mkdirSync(out, { recursive: true });
+  // Publishing requires the checksums, so they must not outlast a build that fails its check.
+  rmSync(join(out, 'SHA256SUMS'), { force: true });
   const names = await buildAll(out, values);
+  for (const name of names) checkPortable(join(out, name));
   const sums = names.map((name) => {
     const content = readFileSync(join(out, name));
     return `${createHash('sha256').update(content).digest('hex')}  ${name}\n`;

@@ -1,13 +1,12 @@
-import { mkdtempSync, rmSync } from 'node:fs';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { packageVersion } from '../../src/runtime/process/package-version.ts';
 import { type Architecture, parseArchitecture } from './architectures.ts';
-import { makePortable, runtimeLicenses } from './portable-binaries.ts';
+import { bundleRuntimeLibraries, replaceNativeCode, runtimeLicenses } from './portable-binaries.ts';
 import {
   addProgram,
   checkArchitecture,
   copy,
+  inTemporaryDirectory,
   licenses,
   root,
   run,
@@ -34,11 +33,11 @@ export function buildLinuxArchive(
   const toolchain = new Toolchain(arch);
   const version = packageVersion();
   const name = `dqlited-${version}-linux-${arch}`;
-  const parent = mkdtempSync(join(tmpdir(), 'dqlited-archive-'));
-  const home = join(parent, name);
-  try {
+  return inTemporaryDirectory((parent) => {
+    const home = join(parent, name);
     addProgram(home, { arch, version, node, execNode });
-    makePortable(home, toolchain);
+    replaceNativeCode(home, [toolchain]);
+    bundleRuntimeLibraries(home, toolchain);
     checkArchitecture(home, arch);
     for (const file of ['packaging/dqlited.service', 'packaging/dqlited.yaml', 'CHANGELOG.md']) {
       copy(join(root, file), join(home, file));
@@ -49,7 +48,5 @@ export function buildLinuxArchive(
     const owner = ['--owner=0', '--group=0', '--mode=u+w,go-w,a+rX'];
     run('tar', '-czf', join(out, `${name}.tar.gz`), ...owner, '-C', parent, name);
     return `${name}.tar.gz`;
-  } finally {
-    rmSync(parent, { recursive: true, force: true });
-  }
+  });
 }

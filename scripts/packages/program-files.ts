@@ -1,14 +1,20 @@
-/** The files that the Debian package and the Linux archive have in common. */
+/** The files that the packages have in common. */
 import { execFileSync } from 'node:child_process';
 import {
   chmodSync,
+  closeSync,
   cpSync,
   existsSync,
   mkdirSync,
+  mkdtempSync,
+  openSync,
   readdirSync,
   readFileSync,
+  readSync,
+  rmSync,
   writeFileSync,
 } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { dirname, join, relative } from 'node:path';
 import { type Architecture, architectures } from './architectures.ts';
 
@@ -84,19 +90,18 @@ export function licenses(node: string, others: Readonly<Record<string, string>> 
 
 /** Returns the paths of the executables and shared libraries under `home`. */
 export function binaries(home: string): string[] {
-  return readdirSync(home, { recursive: true, encoding: 'utf8' })
-    .filter((name) => /^node$|\.(node|bin|so(\.\d+)?)$/.test(name))
-    .map((name) => join(home, name));
+  return readdirSync(home, { recursive: true, withFileTypes: true })
+    .filter((entry) => entry.isFile())
+    .map(({ name, parentPath }) => join(parentPath, name))
+    .filter(isElf);
 }
 
-/** Returns the highest glibc version that a binary under `home` requires, such as `2.28`. */
-export function neededGlibc(home: string): string {
-  const minors = binaries(home).flatMap((path) =>
-    Array.from(readFileSync(path, 'latin1').matchAll(/GLIBC_2\.(\d+)/g), ([, minor]) =>
-      Number(minor),
-    ),
-  );
-  return `2.${Math.max(...minors)}`;
+function isElf(path: string): boolean {
+  const magic = Buffer.alloc(4);
+  const file = openSync(path, 'r');
+  readSync(file, magic);
+  closeSync(file);
+  return magic.toString('latin1') === '\x7fELF';
 }
 
 /** Throws unless every binary under `home` is for this architecture. */
@@ -144,6 +149,16 @@ export function copy(from: string, to: string, filter?: (path: string) => boolea
 export function write(path: string, content: string | Uint8Array): void {
   mkdirSync(dirname(path), { recursive: true });
   writeFileSync(path, content);
+}
+
+/** Calls `use` with a new directory, and removes the directory afterwards. */
+export function inTemporaryDirectory<T>(use: (directory: string) => T): T {
+  const directory = mkdtempSync(join(tmpdir(), 'dqlited-package-'));
+  try {
+    return use(directory);
+  } finally {
+    rmSync(directory, { recursive: true, force: true });
+  }
 }
 
 /** Runs a program in the checkout, and returns its output. Its errors go to stderr. */

@@ -2,10 +2,10 @@
  * Builds the native code for an old glibc, and for another processor if necessary. A binary requires
  * the glibc that it was linked against, so the machine's own linker and libraries cannot be used.
  */
-import { copyFileSync, existsSync, rmSync } from 'node:fs';
+import { copyFileSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { type Architecture, architectures } from './architectures.ts';
-import { binaries, root, run, write } from './program-files.ts';
+import { root, run, write } from './program-files.ts';
 
 /** The glibc of RHEL 8, which is also the oldest that Node.js supports. */
 export const oldestGlibc = '2.28';
@@ -49,17 +49,15 @@ export class Toolchain {
     run(join(this.prefix, 'bin/patchelf'), ...args);
   }
 
-  /** Replaces the addon, the SQLite extension and the supervisor of the program in `home`. */
-  replaceNativeParts(home: string): void {
+  /** Builds the addon, the SQLite extension and the supervisor into `directory`. */
+  buildNativeCode(directory: string): void {
     const built = this.#build();
-    const directory = join(home, 'native-aio');
     const platform = `linux-${this.#arch}-gnu`;
     const names = {
       'libnative_aio.so': `native-aio.${platform}.node`,
       'libdqlited_vfs.so': `dqlited-vfs.${platform}.so`,
       'dqlited-supervisor': `dqlited-supervisor.${platform}.bin`,
     };
-    for (const path of binaries(directory)) rmSync(path);
     for (const [from, to] of Object.entries(names)) {
       copyFileSync(join(built, from), join(directory, to));
       this.patchelf('--remove-rpath', join(directory, to));

@@ -8,6 +8,7 @@
 import { copyFileSync, cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import t from 'tap';
+import { checkPortable } from '../../../scripts/packages/portable-binaries.ts';
 import { packageVersion } from '../../../src/runtime/process/package-version.ts';
 import { openDisk } from '../../../src/storage/disk/open-disk.ts';
 import { directoryUntilExit } from '../../support/daemon.ts';
@@ -95,6 +96,8 @@ t.test('the archive needs only glibc and a shell', { skip, timeout: 1_200_000 },
   const flags = ['--import=tsx', '--input-type=module', '--eval', build, root, node.command];
   const [name, glibc] = JSON.parse(await command(process.execPath, ...flags));
   t.equal(name, `dqlited-${packageVersion()}-linux-${process.arch}.tar.gz`);
+
+  t.doesNotThrow(() => checkPortable(join(root, name)));
 
   await command('mv', join(root, name), join(root, 'dqlited.tar.gz'));
   for (const directory of ['bin', 'dev', 'lib64', 'opt', 'proc', 'srv', 'tmp', 'usr']) {

@@ -59,15 +59,16 @@ t.test('one script makes the files of a release in a fresh clone', slow, async (
   )) {
     cpSync(join(root, 'native-aio', name), join(source, 'native-aio', name));
   }
-  const node = shippedNode().command;
 
-  // Without cargo there is no Linux archive, which has its own test.
-  const build = ['npm', 'run', 'package', '--', '--out', release, '--node', node];
+  // Without cargo there is no Linux archive or Debian package, which have their own tests.
+  const build = ['npm', 'run', 'package', '--', '--out', release];
   const earlierEngine = join(source, 'sqlite-full/sqlite-full.wasm');
   writeFileSync(earlierEngine, 'out of date');
   const { stderr } = await run(source, build, withoutCargo);
   t.match(stderr, 'the release has no engine sqlite-full, which needs cargo');
-  t.notMatch((await run(release, ['tar', '-tf', tarball('dqlited')])).stdout, 'sqlite-full.wasm');
+  const { stdout: files } = await run(release, ['tar', '-tf', tarball('dqlited')]);
+  t.notMatch(files, 'sqlite-full.wasm');
+  t.notMatch(files, /\.(node|so|bin)$/m, "binaries for this machine's glibc are left out");
   t.ok(existsSync(earlierEngine), 'the checkout keeps its own build');
 
   const { stdout } = await run(release, ['sha256sum', '--check', 'SHA256SUMS']);
@@ -75,8 +76,10 @@ t.test('one script makes the files of a release in a fresh clone', slow, async (
     `dqlited-${version}.tgz: OK`,
     `dqlited-client-${version}.tgz: OK`,
     `dqlited-kysely-${version}.tgz: OK`,
-    /^dqlited_.*\.deb: OK$/,
   ]);
+
+  // The other tests install the tarball from `npm pack`, which has the checkout's addon.
+  await run(source, ['npm', 'pack', '--pack-destination', release], withoutCargo);
 });
 
 t.test('the tarball, globally', slow, async (t) => {
