@@ -7,15 +7,18 @@ inputs:
 runs:
   using: composite
   steps:
-    - uses: actions/setup-node@v4
+    - uses: actions/setup-node@v7
       with: { node-version: 26 }
-    - uses: actions/setup-go@v5
+    - uses: actions/setup-go@v7
       with: { go-version: stable, cache: false }
-    - uses: actions/setup-python@v5
+    - uses: actions/setup-python@v7
       with: { python-version: "3.13" }
     - run: rustup toolchain install stable --no-self-update --component clippy,rustfmt
       shell: bash
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
+    # Ubuntu has no package with Chromium's headless shell, so the tests use the runner's Chrome.
+    - run: sudo ln -s "$(command -v google-chrome)" /usr/bin/chromium-headless-shell
+      shell: bash
     - run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" sh -c "$COMMAND"
       shell: bash
       env:

@@ -1,6 +1,6 @@
 # docs/operations/kubernetes.md shows how to install and operate the chart.
 
-# The image that you have built from the Dockerfile and pushed to your registry.
+# The container image. In a checkout, name one that you have built from the Dockerfile and pushed.
 image: dqlited
 # Always, IfNotPresent or Never. By default, Kubernetes decides by the image's tag.
 imagePullPolicy: ""

@@ -1,9 +1,12 @@
 // Plan: long, downloads
 
-import { spawnSync } from 'node:child_process';
-import { readFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { checkPortable } from '../../../scripts/packages/portable-binaries.ts';
+import { packageVersion } from '../../../src/runtime/process/package-version.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { condaPrograms } from '../interop/tools.ts';
 
@@ -30,6 +33,42 @@ t.test('a release fails if one of its files cannot be built', async (t) => {
   ];
   const result = spawnSync('env', ['PATH=/nonexistent', process.execPath, ...args], options);
   t.match(result, { status: 1, stderr: 'the Debian package needs dpkg-deb' });
+});
+
+t.test('a release fails if a binary in one of its files needs too new a glibc', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const tarballWith = (symbol: string): string => {
+    const home = join(directory, symbol);
+    mkdirSync(home);
+    // The linker records the version of glibc that introduced each function.
+    const input = `extern char ${symbol}; void *address = &${symbol};`;
+    execFileSync('cc', ['-w', '-shared', '-fPIC', '-xc', '-', '-o', join(home, 'helper')], {
+      input,
+    });
+    writeFileSync(join(home, 'notes.bin'), 'GLIBC_2.99');
+    execFileSync('tar', ['-czf', `${home}.tgz`, '-C', home, '.']);
+    return `${home}.tgz`;
+  };
+  t.doesNotThrow(() => checkPortable(tarballWith('statx')));
+  t.throws(() => checkPortable(tarballWith('gettid')), {
+    message: 'helper in gettid.tgz needs glibc 2.30, but must run on 2.28',
+  });
+});
+
+t.test('publishing needs a destination, and intact files of this version', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const publish = (...args: string[]) => spawnSync('.ci/publish', [directory, ...args], options);
+  const list = (name: string, content: string): void => {
+    const sum = createHash('sha256').update('built').digest('hex');
+    writeFileSync(join(directory, 'SHA256SUMS'), `${sum}  ${name}\n`);
+    writeFileSync(join(directory, name), content);
+  };
+  t.match(publish('npm'), { status: 2, stderr: /^Usage/ });
+  t.match(publish('npm', ''), { status: 2, stderr: /^Usage/ });
+  list(`dqlited-${packageVersion()}.tgz`, 'damaged');
+  t.match(publish('npm', 'http://127.0.0.1:1'), { status: 1, stdout: /FAILED/ });
+  list('dqlited-0.0.1.tgz', 'built');
+  t.match(publish('npm', 'http://127.0.0.1:1'), { status: 1, stderr: /not those of version/ });
 });
 
 t.test('every crate in the native code has its notice', async (t) => {
