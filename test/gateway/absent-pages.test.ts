@@ -127,3 +127,19 @@ t.test(
     t.equal(await next.query('SELECT count(*) FROM t WHERE id IN (1, 1500)'), '1');
   },
 );
+
+t.test('a write keeps its counts across a page fault', async (t) => {
+  const { disk, harness } = await serverWithColdPages(t);
+  const client = await harness.open('cold');
+  disk.isSlow = false;
+  await client.exec("UPDATE t SET v = 'new' WHERE id <= 2");
+  disk.isSlow = true;
+  client.send(request.querySql('REPLACE INTO t VALUES (1000, changes()) RETURNING v'));
+  await harness.settle();
+  t.equal(disk.busy, 1, 'the statement waits');
+  while (client.messages.length === 0 && disk.busy > 0) {
+    disk.respond();
+    await harness.settle();
+  }
+  t.equal(await client.rows(), '2');
+});

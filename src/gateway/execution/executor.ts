@@ -279,6 +279,9 @@ export class Executor {
         // A read on a shared connection may turn into a write, and its end must release the lock.
         return yield* 'text' in call ? this.#statement(undefined, steps) : steps;
       }
+      // Stopping a write has changed `changes()`, and perhaps `last_insert_rowid()`.
+      const { preconditions } = attempt.stopped;
+      if (preconditions !== undefined) context.connection.setCounts(preconditions.counts);
       // The first attempt has already consumed this statement's parameters from the request, so
       // give the retry a new cursor over the parameters that the attempt saved.
       if ('cursor' in call)
