@@ -22,6 +22,11 @@ export function preciseCpuTimeUs(processId: number): number {
   return sum;
 }
 
+/** Like `preciseCpuTimeUs`, for the main thread alone. */
+export function mainThreadCpuTimeUs(processId: number): number {
+  return Number.parseInt(readFileSync(`/proc/${processId}/schedstat`, 'utf8'), 10) / 1000;
+}
+
 /**
  * Returns the fields of a /proc/PID/stat file, starting with the third. The second field is the
  * process name in parentheses, which may contain spaces, so the line is split only after it.
