@@ -26,16 +26,16 @@ const imports = {
   'gateway/ports': 'protocol raft gateway/access',
   'gateway/statements': 'protocol sql gateway/ports gateway/access',
   'gateway/waiting': 'sql gateway/ports gateway/access',
-  'gateway/pool': 'vfs sql replica',
+  'gateway/pool': 'vfs sql replica gateway/ports',
   'gateway/reads':
     'vfs sql replica gateway/pool gateway/ports gateway/access gateway/statements gateway/waiting',
   'gateway/writes': 'protocol vfs sql replica gateway/ports gateway/access gateway/waiting',
   'gateway/execution':
-    'protocol vfs sql gateway/ports gateway/access gateway/waiting gateway/statements gateway/reads gateway/writes',
+    'protocol vfs sql gateway/ports gateway/access gateway/waiting gateway/statements gateway/pool gateway/reads gateway/writes',
   'gateway/sessions':
     'protocol vfs sql replica gateway/ports gateway/access gateway/statements gateway/waiting gateway/pool gateway/reads gateway/writes gateway/execution',
   'gateway/requests':
-    'protocol raft vfs sql replica gateway/ports gateway/access gateway/statements gateway/waiting gateway/reads gateway/execution gateway/sessions',
+    'protocol raft vfs sql replica gateway/ports gateway/access gateway/statements gateway/waiting gateway/pool gateway/reads gateway/execution gateway/sessions',
   gateway:
     'protocol sql replica gateway/ports gateway/access gateway/waiting gateway/sessions gateway/requests',
   'sql-extensions': 'vfs sql',

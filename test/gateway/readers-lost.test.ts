@@ -106,7 +106,7 @@ t.test('when leadership is lost, read connections are released, also during a re
   const { consensus, gateway } = seen.harness;
   consensus.loseLeadership();
   await seen.harness.settle();
-  t.equal(gateway.shared.readConnectionBudget.open, 0);
+  t.equal(gateway.shared.sharedConnectionBudget.open, 0);
   t.equal(seen.harness.machine.replicas.get('test.db')?.database.pinCount, 0);
   one.drain();
   t.match(await one.rows(), /failure 9 interrupted$/);
@@ -153,7 +153,7 @@ t.test('after an engine has broken, its read connections are not used any more',
   three.session.close();
   t.equal(seen.calls, calls, 'the broken engine was not called');
   t.equal(seen.open.size, 2, 'its connections were not even closed');
-  t.equal(gateway.shared.readConnectionBudget.open, 0);
+  t.equal(gateway.shared.sharedConnectionBudget.open, 0);
   t.equal(gateway.shared.statementCaches.count, 0);
   t.equal(engineFailures.length, 1);
   for (const client of [one, two]) {

@@ -188,12 +188,12 @@ t.test('when all read connections are busy, a session reads on its own connectio
   for (const client of [one, two]) t.equal((await client.rows()).split(' ').length, 5000);
   t.equal(await three.query(point, 1), '1');
   t.match(seen.ran, [/session 3/, /reader 3/, /session 5/, /reader [12]/]);
-  t.equal(seen.harness.gateway.shared.readConnectionBudget.open, 3);
+  t.equal(seen.harness.gateway.shared.sharedConnectionBudget.open, 3);
 });
 
 t.test('read connections go to the pool with the last session of their database', async (t) => {
   const seen = observed();
-  const { readConnectionBudget } = seen.harness.gateway.shared;
+  const { sharedConnectionBudget } = seen.harness.gateway.shared;
   const [one, two] = await filled(seen, 5000);
   one.stalled = true;
   one.send(request.querySql(long));
@@ -202,11 +202,11 @@ t.test('read connections go to the pool with the last session of their database'
   one.session.close();
   t.equal(seen.open.size, 2, 'the read connection can be used again');
   two.session.close();
-  t.equal(readConnectionBudget.open, 0);
+  t.equal(sharedConnectionBudget.open, 0);
   t.equal(seen.harness.machine.replicas.get('test.db')?.database.pinCount, 0);
   const three = await seen.harness.open();
   t.equal(await three.query(point, 1), '1');
-  t.equal(readConnectionBudget.open, 1);
+  t.equal(sharedConnectionBudget.open, 1);
   t.equal(seen.open.size, 2, 'no further connection was opened');
 });
 
@@ -235,7 +235,7 @@ t.test('without a lease a read waits for a proof of leadership', async (t) => {
   await seen.harness.settle();
   t.equal(one.messages.length, 0);
   t.equal(
-    seen.harness.gateway.shared.readConnectionBudget.open,
+    seen.harness.gateway.shared.sharedConnectionBudget.open,
     0,
     'a waiting read uses no read connection',
   );

@@ -5,7 +5,7 @@ import type { Run } from '../../sql/run.ts';
 import type { BoundText } from '../../sql/statement-source.ts';
 import type { Preconditions } from '../../sql/thread/messages.ts';
 import type { Version } from '../../vfs/versions/version.ts';
-import type { ReadConnection } from '../reads/read-connection.ts';
+import type { SharedConnection } from '../pool/shared-connection.ts';
 import type { Obstacle, StatementFacts } from './placement.ts';
 
 /**
@@ -108,7 +108,7 @@ export interface PausedRead {
   readonly kind: 'paused';
   readonly call: OwnCall;
   /** Set if the statement runs on a shared read connection. */
-  readonly reader: ReadConnection | undefined;
+  readonly shared: SharedConnection | undefined;
   readonly run: Run;
   /** False if the response must first wait, such as for the confirmation of leadership. */
   readonly hasRows: boolean;

@@ -10,7 +10,7 @@ import { StatementSource } from '../../sql/statement-source.ts';
 import { isLongerThan } from '../../sql/statement-text.ts';
 import type { LastStep } from '../../sql/thread/messages.ts';
 import type { PublishSteps } from '../../vfs/versions/publish-steps.ts';
-import type { ReadConnections } from '../reads/read-connections.ts';
+import type { SharedConnections } from '../pool/shared-connections.ts';
 import type { Steps } from '../waiting/task.ts';
 import type { LockRemedy } from '../writes/lock-waits.ts';
 import type { Attempt, Call, OwnCall, StatementResult } from './attempt.ts';
@@ -36,14 +36,14 @@ export type Purpose = 'run' | 'describe';
 export class Executor {
   readonly #context: ExecutionContext;
   readonly #main: MainThread;
-  readonly #readers: ReadConnections;
+  readonly #connections: SharedConnections;
   readonly #planner: LockPlanner;
   readonly #remedies: RemedyTracker;
 
-  constructor(context: ExecutionContext, readers: ReadConnections, engine: Engine) {
+  constructor(context: ExecutionContext, connections: SharedConnections, engine: Engine) {
     this.#context = context;
-    this.#main = new MainThread(context, readers, engine);
-    this.#readers = readers;
+    this.#main = new MainThread(context, connections, engine);
+    this.#connections = connections;
     this.#planner = new LockPlanner(context);
     this.#remedies = new RemedyTracker(context);
   }
@@ -222,7 +222,7 @@ export class Executor {
     transaction.succeeded(control);
     if (connection.session.hasAnalyzed && !transaction.isOpen) {
       connection.session.hasAnalyzed = false;
-      this.#readers.renewAt(database.headVersion);
+      this.#connections.renewAt(database.headVersion);
     }
     return result;
   }

@@ -19,8 +19,8 @@ import {
   needsThread,
   unlessForeign,
 } from '../../sql/sqlite-failures.ts';
-import type { ReadConnection, ReadUser } from '../reads/read-connection.ts';
-import type { ReadConnections } from '../reads/read-connections.ts';
+import type { Borrower, SharedConnection } from '../pool/shared-connection.ts';
+import type { SharedConnections } from '../pool/shared-connections.ts';
 import type { Attempt, Call, OwnCall, Reserved } from './attempt.ts';
 import { refused, sent, streams, textOf, withoutRows, workOf } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';
@@ -58,17 +58,17 @@ const knownForeign = { stops: 2, triedEvery: 64 } as const;
  */
 export class MainThread {
   readonly #context: ExecutionContext;
-  readonly #readers: ReadConnections;
-  readonly #user: ReadUser;
+  readonly #connections: SharedConnections;
+  readonly #user: Borrower;
   /**
    * Set once the client has run a query on a shared read connection. The client may then have seen
    * a newer schema than the one that the session's own connection has loaded.
    */
   #readElsewhere = false;
 
-  constructor(context: ExecutionContext, readers: ReadConnections, engine: Engine) {
+  constructor(context: ExecutionContext, connections: SharedConnections, engine: Engine) {
     this.#context = context;
-    this.#readers = readers;
+    this.#connections = connections;
     this.#user = {
       engine,
       connection: context.connection,
@@ -98,12 +98,12 @@ export class MainThread {
     // The session's settings or temporary tables could change the meaning of the query.
     if (connection.customized || connection.defersForeignKeys || connection.touched) return refused;
     this.#readElsewhere = true;
-    const reader = this.#readers.take(this.#user, text);
-    const statement = reader?.lent?.statement;
+    const shared = this.#connections.take(this.#user, text);
+    const statement = shared?.lent?.statement;
     if (statement === undefined) return refused;
     observer?.identify(statement);
     const cursor = new ParameterCursor(parameters);
-    return this.#attempt({ statement, cursor, isLast: true, wantsRows: true }, reader, mayFault);
+    return this.#attempt({ statement, cursor, isLast: true, wantsRows: true }, shared, mayFault);
   }
 
   /**
@@ -138,28 +138,28 @@ export class MainThread {
     }
   }
 
-  #attempt(call: OwnCall, reader: ReadConnection | undefined, mayFault: boolean): Attempt {
+  #attempt(call: OwnCall, shared: SharedConnection | undefined, mayFault: boolean): Attempt {
     const { connection, facts, record, transaction } = this.#context;
     const { cursor, isLast, statement } = call;
-    const runsOn = reader?.connection ?? connection;
-    const work = reader !== undefined || streams(call) ? 'query' : workOf(statement);
+    const runsOn = shared?.connection ?? connection;
+    const work = shared !== undefined || streams(call) ? 'query' : workOf(statement);
     let result: Attempt = withoutRows;
     this.start(runsOn, statement, mayFault);
     try {
       const obstacle = this.#foresee(call, work === 'query');
       if (place({ work, obstacle }, transaction.state, facts) === 'main') {
         cursor.bind(statement, statement.parameterCount, isLast);
-        result = work === 'query' ? this.#firstRows(call, reader) : this.#complete(call);
+        result = work === 'query' ? this.#firstRows(call, shared) : this.#complete(call);
       } else
         result = { kind: 'tooLong', stopped: record.stopped(textOf(call), obstacle ?? 'length') };
     } catch (error) {
-      result = this.afterError(call, reader, error);
+      result = this.afterError(call, shared, error);
     } finally {
       // Rows may be sent from here on, so the statement can no longer restart after a page fault.
       runsOn.interruptsOnPageFault = false;
       const isForeign = result.kind === 'tooLong' && result.stopped.obstacle === 'foreignCode';
       statement.foreignStops = isForeign ? (statement.foreignStops ?? 0) + 1 : 0;
-      if (result.kind !== 'paused') this.end(statement, reader);
+      if (result.kind !== 'paused') this.end(statement, shared);
     }
     return result;
   }
@@ -213,15 +213,15 @@ export class MainThread {
     return run.isDone ? { kind: 'done', isSent: false, rows: held.takeBytes() } : withoutRows;
   }
 
-  #firstRows(call: OwnCall, reader: ReadConnection | undefined): Attempt {
+  #firstRows(call: OwnCall, shared: SharedConnection | undefined): Attempt {
     const { conditions, format, record, requester, tally } = this.#context;
     const run = new Run(call.statement, requester.responses.writer, format, record);
-    if (reader === undefined) run.start();
-    else if (!reader.start(run)) return refused;
-    if (!conditions.mayRespond) return { kind: 'paused', call, reader, run, hasRows: false };
+    if (shared === undefined) run.start();
+    else if (!shared.start(run)) return refused;
+    if (!conditions.mayRespond) return { kind: 'paused', call, shared, run, hasRows: false };
     tally.rowsSent += run.encode();
-    if (!run.isDone) return { kind: 'paused', call, reader, run, hasRows: true };
-    if (reader === undefined) record.ran(call.statement, call.cursor.bound, true);
+    if (!run.isDone) return { kind: 'paused', call, shared, run, hasRows: true };
+    if (shared === undefined) record.ran(call.statement, call.cursor.bound, true);
     return sent;
   }
 
@@ -229,10 +229,10 @@ export class MainThread {
    * Returns the outcome of an attempt if `error` merely means that a page fault or one of the main
    * thread's limits stopped it. Rethrows a real failure, which would also occur on an SQL thread.
    */
-  afterError(call: OwnCall, reader: ReadConnection | undefined, error: unknown): Attempt {
+  afterError(call: OwnCall, shared: SharedConnection | undefined, error: unknown): Attempt {
     const { connection, record, requester, running, transaction } = this.#context;
     const { cursor, statement, wantsRows } = call;
-    const runsOn = reader?.connection ?? connection;
+    const runsOn = shared?.connection ?? connection;
     const slot = runsOn.takeFaultedSlot();
     const isLong = running.overBudget || (runsOn.confined && exceedsConfinement(error));
     // PRAGMA optimize starts without the write lock. An SQL thread reruns it as a write, which waits.
@@ -248,7 +248,7 @@ export class MainThread {
       if (pinned) return { kind: 'tooLong', stopped: { ...stopped, version: pinned }, pinned };
       return slot === 0 ? { kind: 'tooLong', stopped } : { kind: 'pageFault', stopped, slot };
     }
-    if (reader === undefined) record.failed(statement, cursor.bound, wantsRows, error);
+    if (shared === undefined) record.failed(statement, cursor.bound, wantsRows, error);
     // After an INTERRUPT of its query, the client expects only the acknowledgement.
     const isInterrupt = error instanceof DqliteError && error.wire === errorTable.interrupted.wire;
     if (isInterrupt && requester.input.interrupted && streams(call)) return sent;
@@ -270,28 +270,28 @@ export class MainThread {
    * Resets the statement for reuse, and proposes any transaction that it committed to Raft. Must be
    * called after every attempt, including failed ones.
    */
-  end(statement: Statement, reader: ReadConnection | undefined): void {
+  end(statement: Statement, shared: SharedConnection | undefined): void {
     const { commits, connection, observer, onRan, record, running } = this.#context;
-    const runsOn = reader?.connection ?? connection;
+    const runsOn = shared?.connection ?? connection;
     running.stop();
     statement.overruns = running.overBudget ? (statement.overruns ?? 0) + 1 : 0;
     try {
       onRan?.(statement);
-      if (reader?.gone === true) return;
+      if (shared?.gone === true) return;
       observer?.attempted(statement);
       // Another session may have compiled the statement.
       if (statement.plannedTables?.length) addPlanned(connection.session, statement.plannedTables);
-      if (reader !== undefined) return;
+      if (shared !== undefined) return;
       statement.reset();
       if (statement.parameterCount > 0) statement.clearBindings();
     } finally {
       // Propose even if the engine has since failed, because the transactions that SQLite has
       // committed are already part of the database's version history.
-      if (reader === undefined) commits.proposeCaptured();
-      if (reader?.gone !== true) runsOn.confined = false;
+      if (shared === undefined) commits.proposeCaptured();
+      if (shared?.gone !== true) runsOn.confined = false;
       runsOn.interruptsOnPageFault = false;
       record.suspend(runsOn);
-      if (reader !== undefined) this.#readers.giveBack(reader);
+      if (shared !== undefined) this.#connections.giveBack(shared);
     }
   }
 

@@ -16,9 +16,9 @@ export function* finishRead(
   read: PausedRead,
 ): Steps<Attempt> {
   const { conditions, connection, database, record, requester, running, tally } = context;
-  const { call, reader, run } = read;
+  const { call, shared, run } = read;
   const { cursor, statement } = call;
-  const runsOn = reader?.connection ?? connection;
+  const runsOn = shared?.connection ?? connection;
   let pinned: Version | undefined;
   let result: Attempt = sent;
   try {
@@ -35,7 +35,7 @@ export function* finishRead(
     }
     while (!run.isDone) {
       if (requester.responses.writer.length >= sliceBytes) {
-        if (reader !== undefined) reader.paused = true;
+        if (shared !== undefined) shared.paused = true;
         main.pause(runsOn);
         yield* requester.sendSlice('interrupted');
         if (requester.input.interrupted) break;
@@ -51,9 +51,9 @@ export function* finishRead(
       }
       tally.rowsSent += run.encode();
     }
-    if (reader === undefined) record.ran(statement, cursor.bound, true);
+    if (shared === undefined) record.ran(statement, cursor.bound, true);
   } catch (error) {
-    const failed = main.afterError(call, reader, error);
+    const failed = main.afterError(call, shared, error);
     if (failed.kind === 'tooLong' && failed.pinned !== undefined) {
       if (pinned !== undefined) database.unpin(pinned);
       pinned = failed.pinned;
@@ -61,7 +61,7 @@ export function* finishRead(
     result = 'stopped' in failed ? { kind: 'tooLong', stopped: failed.stopped, pinned } : failed;
   } finally {
     if (pinned !== undefined && result.kind !== 'tooLong') database.unpin(pinned);
-    main.end(statement, reader);
+    main.end(statement, shared);
   }
   return result;
 }
@@ -70,10 +70,10 @@ export function* finishRead(
 function* untilMayRespond(
   { conditions, connection }: ExecutionContext,
   main: MainThread,
-  { reader, run }: PausedRead,
+  { shared, run }: PausedRead,
 ): Steps<boolean> {
   const { statement } = run;
-  const runsOn = reader?.connection ?? connection;
+  const runsOn = shared?.connection ?? connection;
   while (!conditions.mayRespond) {
     main.pause(runsOn);
     yield* conditions.untilMet();
@@ -82,8 +82,8 @@ function* untilMayRespond(
     // another session may have advanced them during the wait.
     statement.reset();
     main.start(runsOn, statement, true);
-    if (reader === undefined) run.start();
-    else if (!reader.start(run)) return false;
+    if (shared === undefined) run.start();
+    else if (!shared.start(run)) return false;
   }
   return true;
 }

@@ -1,6 +1,6 @@
 import { isWrite } from '../../sql/engine.ts';
 import type { Version } from '../../vfs/versions/version.ts';
-import { mayBePlainRead } from '../reads/read-connection.ts';
+import { mayBePlainRead } from '../pool/shared-connection.ts';
 import type { Steps } from '../waiting/task.ts';
 import { type Call, streams } from './attempt.ts';
 import type { ExecutionContext } from './context.ts';

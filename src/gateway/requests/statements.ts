@@ -1,7 +1,7 @@
 import { DqliteError } from '../../base/errors.ts';
 import type { RequestOf } from '../../protocol/requests.ts';
 import { cacheKey } from '../../sql/statement-cache.ts';
-import { isPlainRead, mayBePlainRead } from '../reads/read-connection.ts';
+import { isPlainRead, mayBePlainRead } from '../pool/shared-connection.ts';
 import type { Session } from '../sessions/session.ts';
 import type { Compiled } from '../sessions/session-statements.ts';
 import type { Steps } from '../waiting/task.ts';

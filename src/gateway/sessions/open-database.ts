@@ -214,7 +214,7 @@ export class OpenDatabase {
       onConflict: (table) => this.#counters.countConflict(textOfName(table)),
       onRan: trace && ((statement) => trace.ran(statement, this)),
     };
-    this.executor = new Executor(context, common.readers, engine);
+    this.executor = new Executor(context, common.connections, engine);
     this.statements = new SessionStatements(this.executor, pooled, limits);
     this.transaction = transaction;
     this.connection = connection;
@@ -261,8 +261,8 @@ export class OpenDatabase {
 
   /** Makes the database's connections reload their schema if a new one might load a different one. */
   expireOldSchemas(): void {
-    this.#common.readers.renewIfSchemaEdited();
-    this.connection.session.statisticsEpoch = this.#common.readers.statisticsEpoch;
+    this.#common.connections.renewIfSchemaEdited();
+    this.connection.session.statisticsEpoch = this.#common.connections.statisticsEpoch;
   }
 
   /** See `ConnectionPool.park`. */
@@ -350,7 +350,7 @@ export class OpenDatabase {
     const { access, maxBytes } = settings;
     this.replica.database.maxPages = maxBytes && Math.floor(maxBytes / pageBytes);
     if (access !== 'read-write') this.isRestricted = true;
-    this.connection.session.statisticsEpoch = this.#common.readers.statisticsEpoch;
+    this.connection.session.statisticsEpoch = this.#common.connections.statisticsEpoch;
     this.conditions.reset(this.transaction.hasSnapshot);
     this.running.reset();
     this.tally.rowsSent = 0;
@@ -456,7 +456,7 @@ export class OpenDatabase {
 
   /** Closes the database after the engine has failed, without calling into the engine. */
   abandon(): void {
-    this.#common.readers.abandon();
+    this.#common.connections.abandon();
     this.#pooled.abandon();
     this.#release();
   }

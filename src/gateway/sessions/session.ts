@@ -322,7 +322,7 @@ export class Session implements MemoryHolder, Requester {
   closeIfOutdated(): void {
     const open = this.#database;
     if (open?.isOutdated !== true) return;
-    this.shared.databaseOf(open.replica).readers.release();
+    this.shared.databaseOf(open.replica).connections.release();
     // A request may already be on its way, and this error tells its sender that it was not executed.
     if (this.#isParked) this.end(DqliteError.of('notLeader'));
   }

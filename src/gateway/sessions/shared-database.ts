@@ -3,14 +3,14 @@ import type { Restable, RestQueue } from '../../base/rest-queue.ts';
 import { Fork } from '../../replica/fork.ts';
 import type { Replica } from '../../replica/replica.ts';
 import { IdReservations } from '../execution/concurrent/id-reservations.ts';
-import type { ReadConnectionBudget } from '../reads/read-connections.ts';
-import { ReadConnections } from '../reads/read-connections.ts';
+import type { SharedConnectionBudget } from '../pool/shared-connections.ts';
+import { SharedConnections } from '../pool/shared-connections.ts';
 import type { WriteLocks } from '../writes/write-lock.ts';
 import { WriteLock } from '../writes/write-lock.ts';
 
 export interface SharedDatabaseDependencies {
   readonly clock: Clock;
-  readonly budget: ReadConnectionBudget;
+  readonly budget: SharedConnectionBudget;
   readonly restQueue: RestQueue;
   /** Closes the idle connections, and makes the next session build a new `SharedDatabase`. */
   readonly forget: (replica: Replica) => void;
@@ -23,7 +23,7 @@ export interface SharedDatabaseDependencies {
 export class SharedDatabase implements Restable {
   readonly locks: WriteLocks;
   /** The read connections go back to the server's pool when the last session leaves. */
-  readonly readers: ReadConnections;
+  readonly connections: SharedConnections;
   readonly reservations: IdReservations;
   readonly replica: Replica;
   readonly #deps: SharedDatabaseDependencies;
@@ -37,7 +37,7 @@ export class SharedDatabase implements Restable {
     const longWrites = new WriteLock({ hasCapacity: true, onCapacity: undefined }, clock);
     replica.waitingWriters = () => lock.waiting;
     this.locks = { lock, longWrites };
-    this.readers = new ReadConnections(replica, budget);
+    this.connections = new SharedConnections(replica, budget);
     this.reservations = new IdReservations(replica.database);
     this.#noteUse();
   }
@@ -50,7 +50,7 @@ export class SharedDatabase implements Restable {
   /** Called when a session closes the database. */
   leave(): void {
     if (--this.#sessions > 0) return;
-    this.readers.release();
+    this.connections.release();
     this.#noteUse();
   }
 

@@ -13,6 +13,7 @@ import type { AuditEvent, Identity, Login } from '../access/access.ts';
 import type { Grant } from '../access/grant.ts';
 import type { ReplayMemory } from '../execution/replay-buffer.ts';
 import { ConnectionPool } from '../pool/connection-pool.ts';
+import { SharedConnectionBudget } from '../pool/shared-connections.ts';
 import type { CloneState, ClusterView } from '../ports/cluster-view.ts';
 import type { Consensus } from '../ports/consensus.ts';
 import type { SessionLimits } from '../ports/limits.ts';
@@ -22,7 +23,6 @@ import type { WriteLeases } from '../ports/write-leases.ts';
 import { FollowerProof } from '../reads/follower-proof.ts';
 import { FollowerReads } from '../reads/follower-reads.ts';
 import { LeaderProof, type ReadProof } from '../reads/leader-proof.ts';
-import { ReadConnectionBudget } from '../reads/read-connections.ts';
 import { MainThreadBudget } from '../statements/main-thread-budget.ts';
 import type { StatementObserver } from '../statements/statement-observer.ts';
 import type { UsageMeter } from '../statements/usage-meter.ts';
@@ -146,7 +146,7 @@ export class Shared {
   readonly statementCaches: StatementCaches;
   readonly connectionPool: ConnectionPool;
   readonly replayMemory: ReplayMemory;
-  readonly readConnectionBudget: ReadConnectionBudget;
+  readonly sharedConnectionBudget: SharedConnectionBudget;
   readonly times = new RequestTimes();
   readonly #databases = new WeakMap<Replica, SharedDatabase>();
   readonly #databaseDeps: SharedDatabaseDependencies;
@@ -200,10 +200,10 @@ export class Shared {
       maxBytes: limits.connectionCacheBytes,
       baseBytes: limits.baseConnectionCacheBytes,
     });
-    this.readConnectionBudget = new ReadConnectionBudget(limits, this.connectionPool);
+    this.sharedConnectionBudget = new SharedConnectionBudget(limits, this.connectionPool);
     this.#databaseDeps = {
       clock,
-      budget: this.readConnectionBudget,
+      budget: this.sharedConnectionBudget,
       restQueue: deps.restQueue ?? new RestQueue(clock),
       forget: (replica) => {
         // No connection may remain, because `statisticsEpoch` starts again from 0.

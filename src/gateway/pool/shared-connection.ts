@@ -3,10 +3,10 @@ import { atFirstToken } from '../../base/sql-statements.ts';
 import type { Connection, Engine, Statement } from '../../sql/engine.ts';
 import type { Run } from '../../sql/run.ts';
 import type { StatementCache } from '../../sql/statement-cache.ts';
-import type { PooledConnection } from '../pool/connection-pool.ts';
+import type { PooledConnection } from './connection-pool.ts';
 
 /** The session that has borrowed a read connection. */
-export interface ReadUser {
+export interface Borrower {
   readonly engine: Engine;
   /** The session's own connection, whose rule for double-quoted strings the read must follow. */
   readonly connection: Pick<Connection, 'allowsQuotedStrings'>;
@@ -23,14 +23,14 @@ export interface ReadUser {
  * An SQL connection for plain reads. It is shared by all sessions of a database, but used by only
  * one at a time.
  */
-export class ReadConnection {
+export class SharedConnection {
   readonly pooled: PooledConnection;
   readonly connection: Connection;
   readonly texts: StatementCache;
   /**
    * The value of the pool's generation counter when this connection was opened. The pool increments
    * the counter to replace all its connections, and closes a connection from an older generation
-   * when it is returned. See `ReadConnections`.
+   * when it is returned. See `SharedConnections`.
    */
   readonly generation: number;
   /** True if the engine has failed, after which this connection must not be used. */
@@ -38,7 +38,7 @@ export class ReadConnection {
   /** True if the borrower's statement has run long enough to yield to other sessions. */
   paused = false;
   #lent:
-    | { readonly user: ReadUser; readonly text: string; readonly statement: Statement }
+    | { readonly user: Borrower; readonly text: string; readonly statement: Statement }
     | undefined;
 
   constructor(pooled: PooledConnection, generation: number) {
@@ -52,7 +52,7 @@ export class ReadConnection {
   }
 
   /** Lends the connection to a session, with a statement that is ready to run. */
-  lend(user: ReadUser, text: string, statement: Statement): void {
+  lend(user: Borrower, text: string, statement: Statement): void {
     this.#lent = { user, text, statement };
   }
 

@@ -4,15 +4,20 @@ import type { Replica } from '../../replica/replica.ts';
 import type { Statement } from '../../sql/engine.ts';
 import { isBlankFrom } from '../../sql/statement-text.ts';
 import { SchemaPages } from '../../vfs/versions/schema-pages.ts';
-import type { ConnectionPool, PooledConnection } from '../pool/connection-pool.ts';
 import type { SessionLimits } from '../ports/limits.ts';
-import { isPlainRead, mayBePlainRead, ReadConnection, type ReadUser } from './read-connection.ts';
+import type { ConnectionPool, PooledConnection } from './connection-pool.ts';
+import {
+  type Borrower,
+  isPlainRead,
+  mayBePlainRead,
+  SharedConnection,
+} from './shared-connection.ts';
 
 /** The number of reads, on all databases, over which the share of one database is measured. */
 const readsPerPeriod = 1024;
 
 /** Counts the reads and the read connections of all databases. */
-export class ReadConnectionBudget {
+export class SharedConnectionBudget {
   readonly limits: SessionLimits;
   readonly pool: ConnectionPool;
   /** The number of read connections, apart from those in `pool`. */
@@ -45,12 +50,12 @@ const ownTextsBytes = 256 * 1024;
  * holds on to its connection, and the next read gets a different one. Once the limit is reached,
  * reads fall back to the sessions' own connections.
  */
-export class ReadConnections {
+export class SharedConnections {
   readonly #replica: Replica;
-  readonly #budget: ReadConnectionBudget;
+  readonly #budget: SharedConnectionBudget;
   /** The idle connections, as a stack, so that the one with the warmest cache is reused first. */
-  #idle: ReadConnection[] = [];
-  readonly #open = new Set<ReadConnection>();
+  #idle: SharedConnection[] = [];
+  readonly #open = new Set<SharedConnection>();
   /** Incremented whenever all read connections have to be replaced. */
   #generation = 0;
   /**
@@ -69,7 +74,7 @@ export class ReadConnections {
   #period = 0;
   #misses = 0;
 
-  constructor(replica: Replica, budget: ReadConnectionBudget) {
+  constructor(replica: Replica, budget: SharedConnectionBudget) {
     this.#replica = replica;
     this.#budget = budget;
     this.#schemaPages = new SchemaPages(replica.database);
@@ -77,9 +82,9 @@ export class ReadConnections {
 
   /** Drops all connections without closing them, after the engine has failed. */
   abandon(): void {
-    for (const reader of this.#open) {
-      reader.gone = true;
-      reader.pooled.abandon();
+    for (const shared of this.#open) {
+      shared.gone = true;
+      shared.pooled.abandon();
     }
     this.#budget.open -= this.#open.size;
     this.#open.clear();
@@ -89,9 +94,9 @@ export class ReadConnections {
   /** Returns the idle connections to the server's pool, when the last session has left. */
   release(): void {
     this.#ownTexts = undefined;
-    for (const reader of this.#idle.splice(0)) {
-      this.#forget(reader);
-      this.#budget.pool.giveBack(this.#replica, reader.pooled);
+    for (const shared of this.#idle.splice(0)) {
+      this.#forget(shared);
+      this.#budget.pool.giveBack(this.#replica, shared.pooled);
     }
   }
 
@@ -102,7 +107,7 @@ export class ReadConnections {
     this.#ownTexts = undefined;
     const idle = this.#idle;
     this.#idle = [];
-    for (const reader of idle) this.#close(reader);
+    for (const shared of idle) this.#close(shared);
   }
 
   /** Changes when all connections to the database must reload its schema and its statistics. */
@@ -133,7 +138,7 @@ export class ReadConnections {
    * connection is available.
    * @throws DqliteError if the SQL fails to compile
    */
-  take(user: ReadUser, text: string): ReadConnection | undefined {
+  take(user: Borrower, text: string): SharedConnection | undefined {
     this.#renewIfDue();
     this.#budget.reads++;
     if (this.#needsOwnConnection(text)) return undefined;
@@ -147,19 +152,19 @@ export class ReadConnections {
       if (idle !== undefined) this.#idle.push(idle);
       return undefined;
     }
-    const reader = idle ?? this.#openConnection(user);
-    if (reader === undefined) return undefined;
-    const inherited = reader.texts.take(text);
-    if (inherited === undefined) return this.#compiled(reader, user, text);
-    reader.lend(user, text, inherited);
-    return reader;
+    const shared = idle ?? this.#openConnection(user);
+    if (shared === undefined) return undefined;
+    const inherited = shared.texts.take(text);
+    if (inherited === undefined) return this.#compiled(shared, user, text);
+    shared.lend(user, text, inherited);
+    return shared;
   }
 
   /**
    * Prefers a connection with the user's rule for double-quoted strings, because changing the rule
    * recompiles every cached statement.
    */
-  #takeIdle({ connection: { allowsQuotedStrings } }: ReadUser): ReadConnection | undefined {
+  #takeIdle({ connection: { allowsQuotedStrings } }: Borrower): SharedConnection | undefined {
     const idle = this.#idle;
     if (idle.at(-1)?.connection.allowsQuotedStrings === allowsQuotedStrings) return idle.pop();
     const at = idle.findLastIndex(
@@ -177,21 +182,21 @@ export class ReadConnections {
   }
 
   /** Returns a connection to the pool after its statement has finished or failed. */
-  giveBack(reader: ReadConnection): void {
-    const { lent, paused } = reader;
-    reader.takeBack();
-    if (reader.gone) return;
+  giveBack(shared: SharedConnection): void {
+    const { lent, paused } = shared;
+    shared.takeBack();
+    if (shared.gone) return;
     // There is no need to check here whether the engine has failed. If it has, `#putBack` throws
     // when it resets the statement, and `abandon` cleans up the connection afterwards.
-    if (lent !== undefined) this.#putBack(reader, lent.text, lent.statement, paused);
+    if (lent !== undefined) this.#putBack(shared, lent.text, lent.statement, paused);
     // Reuse the connection only if it is idle. Otherwise the next borrower would see the snapshot
     // that an unfinished statement still holds.
-    const usable = reader.connection.idle && reader.generation === this.#generation;
-    if (usable) this.#idle.push(reader);
-    else this.#close(reader);
+    const usable = shared.connection.idle && shared.generation === this.#generation;
+    if (usable) this.#idle.push(shared);
+    else this.#close(shared);
   }
 
-  #putBack({ texts }: ReadConnection, text: string, statement: Statement, paused: boolean): void {
+  #putBack({ texts }: SharedConnection, text: string, statement: Statement, paused: boolean): void {
     statement.reset();
     if (statement.parameterCount > 0) statement.clearBindings();
     if (statement.connectionBound) this.#useOwnConnection(text, Number.POSITIVE_INFINITY);
@@ -203,8 +208,8 @@ export class ReadConnections {
    * Compiles `text` and lends the connection to `user`. If the statement is not a plain read,
    * releases the connection and returns undefined.
    */
-  #compiled(reader: ReadConnection, user: ReadUser, text: string): ReadConnection | undefined {
-    const { connection } = reader;
+  #compiled(shared: SharedConnection, user: Borrower, text: string): SharedConnection | undefined {
+    const { connection } = shared;
     const sql = Buffer.from(text, 'latin1');
     let statement: Statement | undefined;
     try {
@@ -217,15 +222,15 @@ export class ReadConnections {
       else prepared?.statement?.finalize();
     } catch (error) {
       user.dependOn(connection.takeDependency());
-      this.giveBack(reader);
+      this.giveBack(shared);
       throw error;
     }
     if (statement !== undefined && isPlainRead(statement)) {
-      reader.lend(user, text, statement);
-      return reader;
+      shared.lend(user, text, statement);
+      return shared;
     }
     statement?.finalize();
-    this.giveBack(reader);
+    this.giveBack(shared);
     this.#useOwnConnection(text, Number.POSITIVE_INFINITY);
     return undefined;
   }
@@ -247,18 +252,18 @@ export class ReadConnections {
    * Adds a read connection. Returns undefined if the limit has been reached, if the database has too
    * few reads to need one, or if the engine has no memory for another connection.
    */
-  #openConnection(user: ReadUser): ReadConnection | undefined {
+  #openConnection(user: Borrower): SharedConnection | undefined {
     if (!this.#mayOpen()) return undefined;
     const pooled = this.#budget.pool.take(this.#replica, 'reader') ?? this.#connect(user);
     if (pooled === undefined) return undefined;
     pooled.connection.allowsQuotedStrings = user.connection.allowsQuotedStrings;
-    const reader = new ReadConnection(pooled, this.#generation);
-    this.#open.add(reader);
+    const shared = new SharedConnection(pooled, this.#generation);
+    this.#open.add(shared);
     this.#budget.open++;
-    return reader;
+    return shared;
   }
 
-  #connect({ engine }: ReadUser): PooledConnection | undefined {
+  #connect({ engine }: Borrower): PooledConnection | undefined {
     const { limits, pool, reads } = this.#budget;
     const period = Math.floor(reads / readsPerPeriod);
     this.#misses = period === this.#period ? this.#misses + 1 : 1;
@@ -272,13 +277,13 @@ export class ReadConnections {
     }
   }
 
-  #close(reader: ReadConnection): void {
-    this.#forget(reader);
-    reader.pooled.close();
+  #close(shared: SharedConnection): void {
+    this.#forget(shared);
+    shared.pooled.close();
   }
 
-  #forget(reader: ReadConnection): void {
-    this.#open.delete(reader);
+  #forget(shared: SharedConnection): void {
+    this.#open.delete(shared);
     this.#budget.open--;
   }
 }
