@@ -22,6 +22,8 @@ export interface PragmaTraits {
   readonly confirms?: true;
   /** The setting cannot affect a plain read, which may therefore run on a shared connection. */
   readonly readNeutral?: true;
+  /** Nor can it affect an INSERT, UPDATE or DELETE. */
+  readonly writeNeutral?: true;
   /** The server accepts a value, because setup scripts often set one, but it has no effect. */
   readonly ignored?: true;
   /** A new value takes effect only outside a transaction, or only before the lock is requested. */
@@ -36,17 +38,18 @@ const integrityReport = { ...report, reports: 'integrity' } as const;
 const fixed = { changes: 'nothing', ignored: true } as const;
 const setting = { changes: 'connection' } as const;
 const neutralSetting = { ...setting, readNeutral: true } as const;
-const ignoredSetting = { ...neutralSetting, ignored: true } as const;
+const harmlessSetting = { ...neutralSetting, writeNeutral: true } as const;
+const ignoredSetting = { ...harmlessSetting, ignored: true } as const;
 const stored = { changes: 'database', writes: 'withArgument', perDatabase: true } as const;
 const maintenance = { changes: 'database', writes: 'always' } as const;
 
 /** Every pragma of SQLite. A test compares this table with `PRAGMA pragma_list`. */
 export const pragmaTable: Readonly<Record<string, PragmaTraits>> = {
-  analysis_limit: { ...neutralSetting, confirms: true, accepts: /^(\d+|0x[\da-f]+)$/ },
+  analysis_limit: { ...harmlessSetting, confirms: true, accepts: /^(\d+|0x[\da-f]+)$/ },
   application_id: stored,
   auto_vacuum: { ...neutralSetting, writes: 'withArgument', perDatabase: true },
   automatic_index: setting,
-  busy_timeout: { ...neutralSetting, setBefore: 'lock', confirms: true },
+  busy_timeout: { ...harmlessSetting, setBefore: 'lock', confirms: true },
   // The memory of the page cache is shared by all clients.
   cache_size: { ...ignoredSetting, perDatabase: true },
   cache_spill: { ...ignoredSetting, perDatabase: true },

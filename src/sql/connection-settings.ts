@@ -32,6 +32,8 @@ const maxSettings = 256;
 /** The maximum length of a setting. Valid names and values are short words or numbers. */
 const maxLength = 256;
 
+const plainBoolean = /^(on|off|yes|no|true|false|0|1)$/;
+
 interface Setting {
   readonly name: string;
   /** Undefined if the pragma needs no database name. */
@@ -45,6 +47,8 @@ export class ConnectionSettings {
   /** Keyed by `targetOf`. */
   readonly #byTarget = new Map<string, Setting>();
   #all: Settings = [];
+  /** True if a setting other than a plain `foreign_keys` may affect an INSERT, UPDATE or DELETE. */
+  affectWrites = false;
 
   /** All settings. The same array instance is returned until one of them changes. */
   get all(): Settings {
@@ -98,6 +102,9 @@ export class ConnectionSettings {
 
   #list(): void {
     this.#all = Array.from(this.#byTarget.values(), ({ sql }) => sql);
+    this.affectWrites = [...this.#byTarget.values()].some(({ name, argument }) =>
+      name === 'foreign_keys' ? !plainBoolean.test(argument) : !pragmaTraits(name).writeNeutral,
+    );
   }
 }
 

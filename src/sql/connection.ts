@@ -217,6 +217,13 @@ export class SqliteConnection implements CoreConnection {
       enforceForeignKeys(this, mode !== 'off');
   }
 
+  get keysForSharedWrites(): 'on' | 'off' | undefined {
+    const { settings } = this.uses;
+    if (settings.affectWrites || this.#readOnlyFor !== undefined) return undefined;
+    const chosen = settings.argument('foreign_keys', 'main');
+    return (chosen === undefined ? this.#foreignKeyMode !== 'off' : isOn(chosen)) ? 'on' : 'off';
+  }
+
   get allowsQuotedStrings(): boolean {
     return this.#allowsQuotedStrings;
   }

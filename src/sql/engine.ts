@@ -25,7 +25,7 @@ export interface Engine {
   readonly build: string;
   /**
    * Opens an SQL connection with the default settings (docs/reference/compatibility.md,
-   * "Pragmas"). A `reader` connection has a larger page cache and cannot write.
+   * "Pragmas"). A shared connection has a larger page cache, and a `reader` cannot write.
    */
   connect(database: PagedDatabase, use?: ConnectionUse): Connection;
   /**
@@ -82,9 +82,9 @@ export type StorageClass = (typeof storageClass)[keyof typeof storageClass];
 
 /**
  * A `session` connection is owned by one session. A `reader` connection is shared by all sessions
- * of a database, for plain reads.
+ * of a database, for plain reads, and a `writer` for row changes outside transactions.
  */
-export type ConnectionUse = 'session' | 'reader';
+export type ConnectionUse = 'session' | 'reader' | 'writer';
 
 export type SqliteTransactionState = 'none' | 'read' | 'write';
 
@@ -152,6 +152,11 @@ export interface Connection {
    * `PRAGMA foreign_keys` takes precedence over the enforcement that it implies.
    */
   foreignKeyMode: ForeignKeyMode;
+  /**
+   * The `foreignKeyMode` with which a new connection changes rows as this one does. Undefined if the
+   * client's settings or permissions make any other difference to a write.
+   */
+  readonly keysForSharedWrites: 'on' | 'off' | undefined;
   /**
    * Whether a double-quoted name that matches no column is read as a string, as it is on a new
    * connection. A change also applies to the statements that have been compiled. The client's own
@@ -437,6 +442,9 @@ export interface Statement extends ParameterSink {
   overruns?: number;
   /** Likewise, how many have reached foreign code. */
   foreignStops?: number;
+  /** For a write, whether it has run outside a transaction, and its key on the shared connection. */
+  hasRun?: boolean;
+  sharedText?: string | undefined;
   /** The memory that the compiled statement uses. */
   readonly memoryBytes: number;
   /** The SQL text, without parameter values. The caller must not modify it. */

@@ -67,6 +67,8 @@ export class SqliteStatement implements Statement {
   plannedTables: readonly string[] = [];
   overruns = 0;
   foreignStops = 0;
+  hasRun = false;
+  sharedText: string | undefined;
   #takenVmSteps = 0;
   readonly controls: boolean;
   readonly control: TransactionControl | undefined;

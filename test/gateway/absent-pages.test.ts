@@ -1,4 +1,5 @@
 import t, { type Test } from 'tap';
+import type { SessionLimits } from '../../src/gateway/ports/limits.ts';
 import { pageBytes } from '../../src/protocol/commands.ts';
 import { crc } from '../../src/storage/disk/crc.ts';
 import type { PageFile } from '../../src/vfs/backing/checkpoint-source.ts';
@@ -51,8 +52,11 @@ class SlowDisk {
 }
 
 /** Creates a server whose database "cold" is only on disk. */
-async function serverWithColdPages(t: Test): Promise<{ harness: Harness; disk: SlowDisk }> {
-  const harness = new Harness({ moving: 'long' });
+async function serverWithColdPages(
+  t: Test,
+  limits: Partial<SessionLimits> = {},
+): Promise<{ harness: Harness; disk: SlowDisk }> {
+  const harness = new Harness({ limits, moving: 'long' });
   const writer = await harness.open('cold');
   await writer.exec('CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT)');
   for (let id = 1; id <= rows; id += 100) {
@@ -128,18 +132,24 @@ t.test(
   },
 );
 
-t.test('a write keeps its counts across a page fault', async (t) => {
-  const { disk, harness } = await serverWithColdPages(t);
-  const client = await harness.open('cold');
-  disk.isSlow = false;
-  await client.exec("UPDATE t SET v = 'new' WHERE id <= 2");
-  disk.isSlow = true;
-  client.send(request.querySql('REPLACE INTO t VALUES (1000, changes()) RETURNING v'));
-  await harness.settle();
-  t.equal(disk.busy, 1, 'the statement waits');
-  while (client.messages.length === 0 && disk.busy > 0) {
-    disk.respond();
+for (const writesBeforeSharedConnection of [0, Number.POSITIVE_INFINITY]) {
+  const isShared = writesBeforeSharedConnection === 0;
+  t.test(`a write keeps its counts across a page fault (shared: ${isShared})`, async (t) => {
+    const { disk, harness } = await serverWithColdPages(t, { writesBeforeSharedConnection });
+    const client = await harness.open('cold');
+    const copy = 'REPLACE INTO t VALUES (?, changes()) RETURNING v';
+    disk.isSlow = false;
+    await client.query(copy, 1);
+    await client.exec("UPDATE t SET v = 'new' WHERE id <= 2");
+    disk.isSlow = true;
+    client.send(request.querySql(copy, [1000]));
     await harness.settle();
-  }
-  t.equal(await client.rows(), '2');
-});
+    t.equal(disk.busy, 1, 'the statement waits');
+    while (client.messages.length === 0 && disk.busy > 0) {
+      disk.respond();
+      await harness.settle();
+    }
+    t.equal(await client.rows(), '2');
+    t.equal(harness.gateway.shared.times.sharedWrites > 1, isShared);
+  });
+}

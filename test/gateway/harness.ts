@@ -59,6 +59,9 @@ function moveAtRandom(limits: SessionLimits): void {
   Object.defineProperty(limits, 'minBudgetChecks', { get: next, configurable: true });
 }
 
+/** Limits under which every write runs on its session's own connection. */
+export const ownWrites = { writesBeforeSharedConnection: Number.POSITIVE_INFINITY } as const;
+
 export interface HarnessOptions {
   readonly limits?: Partial<SessionLimits>;
   readonly statisticsBytes?: number;
@@ -163,9 +166,9 @@ export class Harness {
     // then decides when a statement moves to an SQL thread.
     const budget = { budgetMs: moving === 'none' ? 3000 : 0 };
     const checks = moving === 'all' ? { minBudgetChecks: 1, maxTextBytesHere: 100 } : {};
-    // Few tests read often enough to get a read connection otherwise.
-    const reads = { readsBeforeReadConnection: 0 };
-    const limits = { ...defaultSessionLimits, ...budget, ...checks, ...reads, ...options.limits };
+    // Few tests are busy enough to get shared connections otherwise.
+    const shares = { readsBeforeReadConnection: 0, writesBeforeSharedConnection: 0 };
+    const limits = { ...defaultSessionLimits, ...budget, ...checks, ...shares, ...options.limits };
     if (moving === 'some') moveAtRandom(limits);
     this.pool = new ThreadPool({
       createThread: inlineSqlThreads(

@@ -1,5 +1,5 @@
 import type { Connection, ConnectionUse, Engine } from '../../src/sql/engine.ts';
-import { Harness, type HarnessOptions } from './harness.ts';
+import { Harness, type HarnessOptions, ownWrites } from './harness.ts';
 
 /**
  * A harness and a record of its SQL connections' activity. A "reader" is a read connection, which
@@ -34,7 +34,7 @@ export function observed(
     open: new Set<Connection>(),
     calls: 0,
   };
-  const numbers = { session: 0, reader: 0 };
+  const numbers = { session: 0, reader: 0, writer: 0 };
   const watch = (connection: Connection, use: ConnectionUse): Connection => {
     const name = `${use} ${++numbers[use]}`;
     if (use === 'reader') seen.open.add(connection);
@@ -75,6 +75,10 @@ export function observed(
     engine.connect = (database, use = 'session') => watch(connect(database, use), use);
     return engine;
   };
-  const harness = new Harness({ ...options, wrapEngine });
+  const harness = new Harness({
+    ...options,
+    limits: { ...ownWrites, ...options.limits },
+    wrapEngine,
+  });
   return Object.assign(seen, { harness });
 }

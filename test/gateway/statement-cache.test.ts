@@ -2,7 +2,7 @@ import t from 'tap';
 import type { SessionLimits } from '../../src/gateway/ports/limits.ts';
 import type { Connection, Engine } from '../../src/sql/engine.ts';
 import { request } from '../support/wire.ts';
-import { type Client, Harness, show } from './harness.ts';
+import { type Client, Harness, ownWrites, show } from './harness.ts';
 
 /** Wraps an engine so that it appends each SQL text that it compiles to `compiled`. */
 function counting(compiled: string[]): (engine: Engine) => Engine {
@@ -25,7 +25,10 @@ async function prepared(
   limits: Partial<SessionLimits> = {},
 ): Promise<{ client: Client; harness: Harness; compiled: string[] }> {
   const compiled: string[] = [];
-  const harness = new Harness({ limits, wrapEngine: counting(compiled) });
+  const harness = new Harness({
+    limits: { ...ownWrites, ...limits },
+    wrapEngine: counting(compiled),
+  });
   const client = await harness.open();
   t.equal(await client.exec('CREATE TABLE t (a, b)'), 'result 0 0');
   compiled.length = 0;

@@ -4,6 +4,8 @@ import t from 'tap';
 import { connect } from '../../packages/client/src/index.ts';
 import { daemonFor } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
+import { metricOf } from '../support/subscriber.ts';
+import { until } from '../support/until.ts';
 
 /** All clients keep writing until the slowest has made this many writes. */
 const rounds = numberSetting('WRITE_ROUNDS', { short: 5, full: 5, nightly: 60 });
@@ -51,4 +53,28 @@ t.test('no write is lost when long and short ones run together', async (t) => {
   t.same(await database.query('PRAGMA integrity_check').all(), [{ integrity_check: 'ok' }]);
   t.ok(Math.min(one, other, single, large, small) > 0, 'everybody has written');
   database.close();
+});
+
+t.test('busy writers share a connection, and each gets the id of its own row', async (t) => {
+  const server = await daemonFor(t);
+  const open = () => connect({ servers: [server.address], database: 'd', connections: 1 });
+  const clients = await Promise.all(Array.from({ length: 32 }, open));
+  await clients[0].exec('CREATE TABLE chain(id INTEGER PRIMARY KEY, client, previous)');
+  const insert = 'INSERT INTO chain(client, previous) VALUES (?, last_insert_rowid())';
+  const insertMany = () =>
+    clients.map(async (client, number) => {
+      for (let i = 0; i < 20; i++) await client.run(insert, [number]);
+    });
+  await until(
+    async () => {
+      await Promise.all(insertMany());
+      return (await metricOf(server.address, 'dqlited_shared_writes_total')) > 100;
+    },
+    () => 'writes are shared',
+  );
+  const wrongLinks = `SELECT * FROM (
+    SELECT *, lag(id, 1, 0) OVER (PARTITION BY client ORDER BY id) AS expected FROM chain
+  ) WHERE previous != expected`;
+  t.same(await clients[0].query(wrongLinks).all(), []);
+  for (const client of clients) client.close();
 });

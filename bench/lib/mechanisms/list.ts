@@ -41,6 +41,12 @@ export const mechanisms: Readonly<Record<string, Mechanism>> = {
     off: [{ file: 'src/runtime/process/v8-flags.ts', from: 'setFlagsFromString(flag);', to: '' }],
     loads: ['idle:read@64'],
   },
+  'shared-writes': {
+    off: [
+      { file: 'src/gateway/ports/limits.ts', from: 'Connection: 256', to: 'Connection: Infinity' },
+    ],
+    loads: ['insert@64', 'update@64'],
+  },
   'batches-in-flight': { off: inGroupCommit('InFlight = 2', 'InFlight = Infinity'), loads: writes },
   'busy-hold': { off: inGroupCommit('Statements = 8', 'Statements = Infinity'), loads: writes },
   'end-of-turn': {

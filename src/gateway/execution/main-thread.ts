@@ -53,18 +53,19 @@ const knownLong = { overruns: 2, budgetShare: 0.9 } as const;
 const knownForeign = { stops: 2, triedEvery: 64 } as const;
 
 /**
- * Tries statements on the main thread, as long as they are short and their pages are in memory. Plain
- * reads run on a shared read connection, and all else on the session's own.
+ * Tries statements on the main thread, as long as they are short and their pages are in memory. Outside
+ * transactions, plain reads and row changes may run on a shared connection. All else runs on the
+ * session's own.
  */
 export class MainThread {
   readonly #context: ExecutionContext;
   readonly #connections: SharedConnections;
   readonly #user: Borrower;
   /**
-   * Set once the client has run a query on a shared read connection. The client may then have seen
+   * Set once the client has run a statement on a shared connection. The client may then have seen
    * a newer schema than the one that the session's own connection has loaded.
    */
-  #readElsewhere = false;
+  #ranElsewhere = false;
 
   constructor(context: ExecutionContext, connections: SharedConnections, engine: Engine) {
     this.#context = context;
@@ -88,16 +89,15 @@ export class MainThread {
     // A writer that holds the lock reserves its ids too, so that it does not take those of others.
     const reserved = call.reserved ?? (writeAccess.holdsLock ? ids.reserve(call) : undefined);
     return reserved === undefined
-      ? this.#attempt(call, undefined, mayFault)
+      ? this.#attemptCompiled(call, mayFault)
       : ids.insert(reserved, () => this.#attemptReserved(call, reserved, mayFault));
   }
 
   /** Like `attempt`, but on a shared read connection, outside any transaction. */
   attemptShared(text: string, parameters: Parameters, mayFault: boolean): Attempt {
-    const { connection, observer } = this.#context;
-    // The session's settings or temporary tables could change the meaning of the query.
-    if (connection.customized || connection.defersForeignKeys || connection.touched) return refused;
-    this.#readElsewhere = true;
+    const { observer } = this.#context;
+    if (!this.#mayShare()) return refused;
+    this.#ranElsewhere = true;
     const shared = this.#connections.take(this.#user, text);
     const statement = shared?.lent?.statement;
     if (statement === undefined) return refused;
@@ -111,8 +111,28 @@ export class MainThread {
    * that the description is not based on an older schema than the client has already seen.
    */
   catchUp(): void {
-    if (this.#readElsewhere) this.#context.connection.catchUp();
-    this.#readElsewhere = false;
+    if (this.#ranElsewhere) this.#context.connection.catchUp();
+    this.#ranElsewhere = false;
+  }
+
+  /** Returns false if the session's settings or temporary tables could change a statement's meaning. */
+  #mayShare(): boolean {
+    const { connection } = this.#context;
+    return !(connection.customized || connection.defersForeignKeys || connection.touched);
+  }
+
+  /** Runs a statement of the session's own connection, or its copy on the shared one for writes. */
+  #attemptCompiled(call: OwnCall, mayFault: boolean): Attempt {
+    const { transaction, writeAccess } = this.#context;
+    const { cursor, isLast, statement: own, wantsRows } = call;
+    const isLoneWrite =
+      transaction.state.kind === 'none' && writeAccess.holdsLock && own.changesRows;
+    const mayShare = isLoneWrite && !(own instanceof RemoteStatement) && this.#mayShare();
+    const shared = mayShare ? this.#connections.takeForWrite(this.#user, own) : undefined;
+    const statement = shared?.lent?.statement;
+    if (statement === undefined) return this.#attempt(call, undefined, mayFault);
+    this.#ranElsewhere = true;
+    return this.#attempt({ statement, cursor, isLast, wantsRows }, shared, mayFault);
   }
 
   #attemptReserved(call: OwnCall, reserved: Reserved, mayFault: boolean): Attempt {
@@ -128,7 +148,7 @@ export class MainThread {
     try {
       // In a replay, OR REPLACE, OR IGNORE or an upsert must never meet another writer's row.
       if (usedIds !== undefined) record.requireNoRow(usedIds, statement.table);
-      const attempt = this.#attempt(actual, undefined, mayFault);
+      const attempt = this.#attemptCompiled(actual, mayFault);
       // The client has not seen the ids, and they may be taken by the time the statement restarts.
       return 'stopped' in attempt
         ? { ...attempt, stopped: { ...attempt.stopped, text: original } }
@@ -142,7 +162,7 @@ export class MainThread {
     const { connection, facts, record, transaction } = this.#context;
     const { cursor, isLast, statement } = call;
     const runsOn = shared?.connection ?? connection;
-    const work = shared !== undefined || streams(call) ? 'query' : workOf(statement);
+    const work = shared?.isWriter === false || streams(call) ? 'query' : workOf(statement);
     let result: Attempt = withoutRows;
     this.start(runsOn, statement, mayFault);
     try {
@@ -281,13 +301,14 @@ export class MainThread {
       observer?.attempted(statement);
       // Another session may have compiled the statement.
       if (statement.plannedTables?.length) addPlanned(connection.session, statement.plannedTables);
+      if (shared?.isWriter && !this.#user.engine.broken) connection.setCounts(runsOn.counts());
       if (shared !== undefined) return;
       statement.reset();
       if (statement.parameterCount > 0) statement.clearBindings();
     } finally {
       // Propose even if the engine has since failed, because the transactions that SQLite has
       // committed are already part of the database's version history.
-      if (shared === undefined) commits.proposeCaptured();
+      if (shared === undefined || shared.isWriter) commits.proposeCaptured(runsOn);
       if (shared?.gone !== true) runsOn.confined = false;
       runsOn.interruptsOnPageFault = false;
       record.suspend(runsOn);

@@ -5,11 +5,11 @@ import type { Run } from '../../sql/run.ts';
 import type { StatementCache } from '../../sql/statement-cache.ts';
 import type { PooledConnection } from './connection-pool.ts';
 
-/** The session that has borrowed a read connection. */
+/** The session that has borrowed a shared connection. */
 export interface Borrower {
   readonly engine: Engine;
-  /** The session's own connection, whose rule for double-quoted strings the read must follow. */
-  readonly connection: Pick<Connection, 'allowsQuotedStrings'>;
+  /** The session's own connection, whose rules the statement must follow. */
+  readonly connection: Connection;
   /** Called by SQLite's progress handler. Returning true interrupts the statement. */
   mustStop(beforeLongStep?: boolean): boolean;
   /**
@@ -20,23 +20,25 @@ export interface Borrower {
 }
 
 /**
- * An SQL connection for plain reads. It is shared by all sessions of a database, but used by only
- * one at a time.
+ * An SQL connection either for plain reads or for writes outside transactions. It is shared by all
+ * sessions of a database, but used by only one at a time.
  */
 export class SharedConnection {
   readonly pooled: PooledConnection;
   readonly connection: Connection;
   readonly texts: StatementCache;
+  readonly isWriter: boolean;
   /**
    * The value of the pool's generation counter when this connection was opened. The pool increments
    * the counter to replace all its connections, and closes a connection from an older generation
    * when it is returned. See `SharedConnections`.
    */
   readonly generation: number;
-  /** True if the engine has failed, after which this connection must not be used. */
+  /** True once the connection is closed or the engine has failed. It must not be used then. */
   gone = false;
   /** True if the borrower's statement has run long enough to yield to other sessions. */
   paused = false;
+  readonly #idleSession: Connection['session'];
   #lent:
     | { readonly user: Borrower; readonly text: string; readonly statement: Statement }
     | undefined;
@@ -46,6 +48,8 @@ export class SharedConnection {
     this.pooled = pooled;
     this.connection = connection;
     this.texts = texts;
+    this.isWriter = pooled.use === 'writer';
+    this.#idleSession = connection.session;
     this.generation = generation;
     connection.session.statisticsEpoch = generation;
     connection.onProgress((beforeLongStep) => this.#lent?.user.mustStop(beforeLongStep) === true);
@@ -54,6 +58,9 @@ export class SharedConnection {
   /** Lends the connection to a session, with a statement that is ready to run. */
   lend(user: Borrower, text: string, statement: Statement): void {
     this.#lent = { user, text, statement };
+    if (!this.isWriter) return;
+    this.connection.session = user.connection.session;
+    this.connection.setCounts(user.connection.counts());
   }
 
   /** The borrower's statement and its SQL, or undefined if the connection is not in use. */
@@ -65,6 +72,7 @@ export class SharedConnection {
   takeBack(): void {
     this.#lent = undefined;
     this.paused = false;
+    this.connection.session = this.#idleSession;
   }
 
   /**

@@ -1,10 +1,12 @@
 import { DqliteError } from '../../base/errors.ts';
 import { type TextCache, textCache } from '../../base/text-cache.ts';
 import type { Replica } from '../../replica/replica.ts';
-import type { Statement } from '../../sql/engine.ts';
+import type { ConnectionUse, Engine, Statement } from '../../sql/engine.ts';
+import { cacheKey } from '../../sql/statement-cache.ts';
 import { isBlankFrom } from '../../sql/statement-text.ts';
 import { SchemaPages } from '../../vfs/versions/schema-pages.ts';
 import type { SessionLimits } from '../ports/limits.ts';
+import type { RequestTimes } from '../ports/request-times.ts';
 import type { ConnectionPool, PooledConnection } from './connection-pool.ts';
 import {
   type Borrower,
@@ -16,15 +18,17 @@ import {
 /** The number of reads, on all databases, over which the share of one database is measured. */
 const readsPerPeriod = 1024;
 
-/** Counts the reads and the read connections of all databases. */
+/** Counts the reads and the shared connections of all databases. */
 export class SharedConnectionBudget {
   readonly limits: SessionLimits;
   readonly pool: ConnectionPool;
-  /** The number of read connections, apart from those in `pool`. */
+  readonly times: RequestTimes;
+  /** The number of shared connections, apart from those in `pool`. */
   open = 0;
   reads = 0;
 
-  constructor(limits: SessionLimits, pool: ConnectionPool) {
+  constructor(limits: SessionLimits, pool: ConnectionPool, times: RequestTimes) {
+    this.times = times;
     this.limits = limits;
     this.pool = pool;
   }
@@ -44,11 +48,14 @@ const readsAfterLongRead = 100;
 const ownTextsBytes = 256 * 1024;
 
 /**
- * The pool of read connections for one database. Sharing them gives every session a warm page cache
+ * The pool of shared connections for one database. Sharing them gives every session a warm page cache
  * and statement cache, both of which would be cold on a per-session connection. Nearly all reads
  * finish before the next one starts, so a single connection does most of the work. A long read
  * holds on to its connection, and the next read gets a different one. Once the limit is reached,
  * reads fall back to the sessions' own connections.
+ *
+ * While writes overlap, one more connection serves those outside transactions. Its cache survives
+ * their commits, each of which empties that of every other connection.
  */
 export class SharedConnections {
   readonly #replica: Replica;
@@ -73,6 +80,11 @@ export class SharedConnections {
   /** The latest period in which reads found no connection, and how many did. */
   #period = 0;
   #misses = 0;
+  #writer: SharedConnection | undefined;
+  /** The schema for which the writer's statements were compiled. */
+  #writerSchema = { epoch: 0, cookie: 0 };
+  /** See `SessionLimits.writesBeforeSharedConnection`. */
+  #overlapLead = 0;
 
   constructor(replica: Replica, budget: SharedConnectionBudget) {
     this.#replica = replica;
@@ -88,11 +100,13 @@ export class SharedConnections {
     }
     this.#budget.open -= this.#open.size;
     this.#open.clear();
+    this.#writer = undefined;
     this.#idle = [];
   }
 
   /** Returns the idle connections to the server's pool, when the last session has left. */
   release(): void {
+    this.#closeWriter();
     this.#ownTexts = undefined;
     for (const shared of this.#idle.splice(0)) {
       this.#forget(shared);
@@ -104,6 +118,7 @@ export class SharedConnections {
   #renew(): void {
     this.#renewAt = Number.POSITIVE_INFINITY;
     this.#generation++;
+    this.#closeWriter();
     this.#ownTexts = undefined;
     const idle = this.#idle;
     this.#idle = [];
@@ -161,6 +176,68 @@ export class SharedConnections {
   }
 
   /**
+   * Like `take`, for an INSERT, UPDATE or DELETE that `user` has compiled, and is about to run with
+   * the write lock outside a transaction. Returns undefined if it must run on the user's connection.
+   */
+  takeForWrite(user: Borrower, own: Statement): SharedConnection | undefined {
+    // Compiling SQL that is used only once a second time would cost more than a warm cache saves.
+    const { hasRun } = own;
+    own.hasRun = true;
+    const writer = hasRun ? this.#writerFor(user) : undefined;
+    if (writer === undefined) return undefined;
+    own.sharedText ??= cacheKey(own.sql, this.#budget.limits.maxTextBytesHere);
+    const text = own.sharedText;
+    if (text === undefined) return undefined;
+    const statement = writer.texts.take(text) ?? compiledWrite(writer, own.sql);
+    if (statement === undefined) return undefined;
+    if (statement.introspects === true) {
+      writer.texts.giveBack(text, statement);
+      return undefined;
+    }
+    writer.lend(user, text, statement);
+    this.#budget.times.sharedWrites++;
+    return writer;
+  }
+
+  /**
+   * Opens or closes the writer as the load demands, and returns it if it follows the user's rules.
+   * A write cannot be taken back, so SQLite must never recompile it into one that may not be shared.
+   * The writer therefore keeps its rules, and does not outlive its schema.
+   */
+  #writerFor({ connection, engine }: Borrower): SharedConnection | undefined {
+    const { database } = this.#replica;
+    const { allowsQuotedStrings, keysForSharedWrites: keys } = connection;
+    this.#renewIfDue();
+    // Only the connection that has collected new statistics plans with them before their commit.
+    if (keys === undefined || this.#renewAt !== Number.POSITIVE_INFINITY) return undefined;
+    const { epoch, cookie } = this.#writerSchema;
+    if (this.#writer && (epoch !== database.head.schemaEpoch || cookie !== database.schemaCookie))
+      this.#closeWriter();
+    const shared = this.#writer?.connection;
+    const fits =
+      shared === undefined ||
+      (shared.foreignKeyMode === keys && shared.allowsQuotedStrings === allowsQuotedStrings);
+    const needed = this.#budget.limits.writesBeforeSharedConnection;
+    const step = fits && database.speculativeCount > 0 ? 1 : -1;
+    this.#overlapLead = Math.max(0, Math.min(needed, this.#overlapLead + step));
+    if (this.#overlapLead < needed) {
+      if (this.#overlapLead === 0) this.#closeWriter();
+    } else if (shared === undefined && this.#budget.hasCapacity) {
+      const pooled = this.#tryOpen(engine, 'writer');
+      if (pooled === undefined) return undefined;
+      pooled.connection.foreignKeyMode = keys;
+      this.#writer = this.#add(pooled, allowsQuotedStrings);
+      this.#writerSchema = { epoch: database.head.schemaEpoch, cookie: database.schemaCookie };
+    }
+    return fits ? this.#writer : undefined;
+  }
+
+  #closeWriter(): void {
+    this.#overlapLead = 0;
+    if (this.#writer !== undefined) this.#close(this.#writer);
+  }
+
+  /**
    * Prefers a connection with the user's rule for double-quoted strings, because changing the rule
    * recompiles every cached statement.
    */
@@ -178,7 +255,8 @@ export class SharedConnections {
 
   #mayOpen(): boolean {
     const { hasCapacity, limits } = this.#budget;
-    return hasCapacity && this.#open.size < limits.maxReadConnectionsPerDatabase;
+    const readers = this.#open.size - (this.#writer === undefined ? 0 : 1);
+    return hasCapacity && readers < limits.maxReadConnectionsPerDatabase;
   }
 
   /** Returns a connection to the pool after its statement has finished or failed. */
@@ -192,8 +270,8 @@ export class SharedConnections {
     // Reuse the connection only if it is idle. Otherwise the next borrower would see the snapshot
     // that an unfinished statement still holds.
     const usable = shared.connection.idle && shared.generation === this.#generation;
-    if (usable) this.#idle.push(shared);
-    else this.#close(shared);
+    if (!usable) this.#close(shared);
+    else if (!shared.isWriter) this.#idle.push(shared);
   }
 
   #putBack({ texts }: SharedConnection, text: string, statement: Statement, paused: boolean): void {
@@ -255,8 +333,11 @@ export class SharedConnections {
   #openConnection(user: Borrower): SharedConnection | undefined {
     if (!this.#mayOpen()) return undefined;
     const pooled = this.#budget.pool.take(this.#replica, 'reader') ?? this.#connect(user);
-    if (pooled === undefined) return undefined;
-    pooled.connection.allowsQuotedStrings = user.connection.allowsQuotedStrings;
+    return pooled && this.#add(pooled, user.connection.allowsQuotedStrings);
+  }
+
+  #add(pooled: PooledConnection, allowsQuotedStrings: boolean): SharedConnection {
+    pooled.connection.allowsQuotedStrings = allowsQuotedStrings;
     const shared = new SharedConnection(pooled, this.#generation);
     this.#open.add(shared);
     this.#budget.open++;
@@ -264,13 +345,17 @@ export class SharedConnections {
   }
 
   #connect({ engine }: Borrower): PooledConnection | undefined {
-    const { limits, pool, reads } = this.#budget;
+    const { limits, reads } = this.#budget;
     const period = Math.floor(reads / readsPerPeriod);
     this.#misses = period === this.#period ? this.#misses + 1 : 1;
     this.#period = period;
     if (this.#misses <= limits.readsBeforeReadConnection) return undefined;
+    return this.#tryOpen(engine, 'reader');
+  }
+
+  #tryOpen(engine: Engine, use: ConnectionUse): PooledConnection | undefined {
     try {
-      return pool.open(engine, this.#replica, 'reader');
+      return this.#budget.pool.open(engine, this.#replica, use);
     } catch (error) {
       if (error instanceof DqliteError) return undefined;
       throw error;
@@ -278,12 +363,24 @@ export class SharedConnections {
   }
 
   #close(shared: SharedConnection): void {
+    if (shared === this.#writer) this.#writer = undefined;
     this.#forget(shared);
+    shared.gone = true;
     shared.pooled.close();
   }
 
   #forget(shared: SharedConnection): void {
     this.#open.delete(shared);
     this.#budget.open--;
+  }
+}
+
+/** Returns undefined if the SQL does not compile. The session's own connection then reports why. */
+function compiledWrite({ connection }: SharedConnection, sql: Uint8Array): Statement | undefined {
+  try {
+    return connection.prepareBriefly(sql)?.statement;
+  } catch (error) {
+    if (error instanceof DqliteError) return undefined;
+    throw error;
   }
 }

@@ -91,13 +91,18 @@ export interface SessionLimits {
    * own SQL connection.
    */
   readonly maxReadConnectionsPerDatabase: number;
-  /** The maximum number of read connections across all databases. */
+  /** The maximum number of shared connections across all databases, including those for writes. */
   readonly maxReadConnections: number;
   /**
    * A read connection needs a second copy of the schema, so a database gets one only once it has had
    * more than this many of the server's last thousand or so reads.
    */
   readonly readsBeforeReadConnection: number;
+  /**
+   * Likewise, a database gets a shared connection for writes once this many more of its writes have
+   * overlapped with an earlier one than have not. It loses the connection when that lead is gone.
+   */
+  readonly writesBeforeSharedConnection: number;
   /**
    * The maximum size of the RETURNING rows of a write, which are buffered in memory until it
    * commits.
@@ -142,6 +147,7 @@ export const defaultSessionLimits: SessionLimits = {
   maxReadConnectionsPerDatabase: 4,
   maxReadConnections: 64,
   readsBeforeReadConnection: 16,
+  writesBeforeSharedConnection: 256,
   maxReturningBytes: 16 * 1024 * 1024,
   maxQueuedRequestBytes: 64 * 1024,
   outputHighWaterBytes: 256 * 1024,

@@ -21,6 +21,8 @@ export class RequestTimes {
   readonly reads = new Histogram(requestBucketsMs);
   /** The latencies of requests with a statement that may write. */
   readonly writes = new Histogram(requestBucketsMs);
+  /** The number of attempts to run a write on a database's shared connection. */
+  sharedWrites = 0;
   /** The number of failed requests per error code. */
   readonly failures = new Map<string, number>();
   /**

@@ -200,7 +200,11 @@ export class Shared {
       maxBytes: limits.connectionCacheBytes,
       baseBytes: limits.baseConnectionCacheBytes,
     });
-    this.sharedConnectionBudget = new SharedConnectionBudget(limits, this.connectionPool);
+    this.sharedConnectionBudget = new SharedConnectionBudget(
+      limits,
+      this.connectionPool,
+      this.times,
+    );
     this.#databaseDeps = {
       clock,
       budget: this.sharedConnectionBudget,

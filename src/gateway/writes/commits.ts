@@ -40,12 +40,9 @@ export class Commits {
     this.#deps = deps;
   }
 
-  /**
-   * Proposes to Raft any transactions that a statement has committed on the session's own
-   * connection.
-   */
-  proposeCaptured(): void {
-    const { conditions, connection } = this.#deps;
+  /** Proposes to Raft any transactions that the session's statement has committed on `connection`. */
+  proposeCaptured(connection = this.#deps.connection): void {
+    const { conditions } = this.#deps;
     for (;;) {
       const transaction = connection.takeCaptured();
       if (transaction === undefined) break;

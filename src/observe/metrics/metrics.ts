@@ -27,6 +27,12 @@ const requestMetrics: readonly Metric[] = [
       })),
   },
   {
+    name: 'dqlited_shared_writes_total',
+    type: 'counter',
+    help: "Writes started on the SQLite connection that a busy database's sessions share",
+    read: ({ requests }) => [{ value: requests.sharedWrites }],
+  },
+  {
     name: 'dqlited_request_errors_total',
     type: 'counter',
     help: 'Failed requests, by the error name in docs/reference/errors.md. Errors from SQLite itself have the name sqlite',

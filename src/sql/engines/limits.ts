@@ -51,7 +51,7 @@ export interface EngineLimits {
    */
   readonly cachePages: number;
   /**
-   * The page cache size of a read connection. It can be larger, because all sessions of a database
+   * The page cache size of a shared connection. It can be larger, because all sessions of a database
    * share it.
    */
   readonly readerCachePages: number;

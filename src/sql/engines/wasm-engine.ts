@@ -53,10 +53,8 @@ export class WasmEngine implements Engine {
     const { cachePages, readerCachePages } = this.#limits;
     const hasLongStatements = host.openScratchFile !== undefined;
     const session = settingsFor(build, cachePages, hasLongStatements);
-    this.#settings = {
-      session,
-      reader: settingsFor(build, readerCachePages, hasLongStatements),
-    };
+    const shared = settingsFor(build, readerCachePages, hasLongStatements);
+    this.#settings = { session, reader: shared, writer: shared };
   }
 
   get broken(): boolean {
