@@ -9,7 +9,8 @@ export interface Table extends BlockLocation {
 
 /** Leaves out the unused end of a table, which is nearly all of it in a small database. */
 export function trimmed({ block, checksum, entries }: Table): Table {
-  const length = 2 * Math.ceil((entries.findLastIndex((entry) => entry !== 0) + 1) / 2);
+  let { length } = entries;
+  while (length > 0 && entries[length - 2] === 0 && entries[length - 1] === 0) length -= 2;
   return { block, checksum, entries: length < entries.length ? entries.slice(0, length) : entries };
 }
 
