@@ -336,6 +336,15 @@ t.test('no files import each other in a circle, not even types', (t) => {
   t.end();
 });
 
+t.test('errors of the table are identified by their names, not their messages', (t) => {
+  const comparison = /(?:[=!]==|With\(|includes\(|indexOf\()\s*errorTable\S+\.message/;
+  t.strictSame(
+    sources.filter((path) => comparison.test(read(path))),
+    [],
+  );
+  t.end();
+});
+
 t.test('only the interface to the system reads /proc', (t) => {
   const readers = sources.filter((path) => /['`]\/proc\//.test(withoutComments(read(path))));
   t.strictSame(readers.sort(), [

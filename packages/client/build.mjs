@@ -14,14 +14,14 @@ const here = join(root, 'packages/client');
 const dist = join(here, 'dist');
 
 /**
- * Strips the documentation strings and server error messages from the tables in src/protocol and
- * src/base. The client does not need them, and the bundle shrinks by a sixth.
+ * Strips the documentation strings, which the client does not need, from the tables in src/protocol
+ * and src/base. It needs the messages, by which it identifies a server's errors.
  */
 const withoutTexts = {
   name: 'without-texts',
   setup({ onLoad }) {
     onLoad({ filter: /\/src\/(protocol\/.*|base\/error.*)\.ts$/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replace(/\b(doc|message):\s*'(\\.|[^'\\])*',?/g, ''),
+      contents: readFileSync(path, 'utf8').replace(/\bdoc:\s*'(\\.|[^'\\])*',?/g, ''),
       loader: 'ts',
     }));
   },

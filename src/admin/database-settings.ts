@@ -1,6 +1,7 @@
 import { fetchSettings } from '../../packages/client/src/internal.ts';
-import { errorTable, Failure, UsageError } from '../base/errors.ts';
+import { Failure, UsageError } from '../base/errors.ts';
 import { settingsFormats } from '../protocol/database-settings.ts';
+import { isServerError } from '../wire/client-error.ts';
 import { isUnknownRequest } from '../wire/queries/cluster.ts';
 import type { LeaderAccess } from './leader-access.ts';
 
@@ -35,7 +36,7 @@ export function askForSettings(
       } catch (error) {
         if (isUnknownRequest(error)) throw unsupportedBy(connection.address);
         // Callers have validated the change, so this leader is older than the setting.
-        if (change && (error as Error).message.startsWith(errorTable.badSetting.message))
+        if (change && isServerError(error, 'badSetting'))
           throw new UsageError(
             `the leader does not know ${change.name}: upgrade ${connection.address}`,
           );

@@ -16,7 +16,7 @@ import type { UsagePage, UsageQuery, UsageTotals } from '../protocol/database-us
 import { nameOfText } from '../protocol/kinds.ts';
 import { type Managed, manageFormats } from '../protocol/manage-formats.ts';
 import { resultCode } from '../vfs/files/sqlite-codes.ts';
-import { ClientError } from '../wire/client-error.ts';
+import { ClientError, isServerError } from '../wire/client-error.ts';
 import type { Connection } from '../wire/connection.ts';
 import type { ListedDatabase } from './database-list.ts';
 import { askForSettings, type Settings, SettingsUnknown } from './database-settings.ts';
@@ -348,7 +348,7 @@ function translateExistsError(name: string, error: unknown): unknown {
 
 /** Returns whether the server refused a load because of what it would have replaced. */
 export function isExistsError(error: unknown): boolean {
-  return error instanceof ClientError && error.message === errorTable.databaseExists.message;
+  return isServerError(error, 'databaseExists');
 }
 
 function isUnreadable(error: unknown): boolean {

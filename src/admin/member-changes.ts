@@ -2,9 +2,9 @@
 // of the leader's.
 
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ErrorName, errorTable, Failure } from '../base/errors.ts';
+import { Failure } from '../base/errors.ts';
 import type { Role } from '../protocol/log.ts';
-import { ClientError } from '../wire/client-error.ts';
+import { ClientError, isServerError } from '../wire/client-error.ts';
 import type { Cluster } from '../wire/queries/cluster.ts';
 
 const retryAfterMs = 100;
@@ -23,9 +23,9 @@ export async function afterOtherChanges(
         throw new ClientError('timeout', message, { cause: error });
       }
       // The leader's message also reaches the console and other clients, which have no such flag.
-      if (isRefusal(error, 'noMajorityLeft'))
+      if (isServerError(error, 'noMajorityLeft'))
         throw new Failure(`${(error as Error).message}, or use --force`);
-      if (!isRefusal(error, 'changeInProgress')) throw error;
+      if (!isServerError(error, 'changeInProgress')) throw error;
       await sleep(retryAfterMs);
     }
   }
@@ -43,10 +43,6 @@ export async function ensureRole(
     await afterOtherChanges(() => cluster.assign(id, role, signal, force), signal);
   } catch (error) {
     // This is how the protocol says that a member already has a role.
-    if (!isRefusal(error, 'badServerRole')) throw error;
+    if (!isServerError(error, 'badServerRole')) throw error;
   }
-}
-
-function isRefusal(error: unknown, name: ErrorName): boolean {
-  return error instanceof ClientError && error.message.startsWith(errorTable[name].message);
 }

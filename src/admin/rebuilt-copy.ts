@@ -1,10 +1,10 @@
 import { DatabaseConnection } from '../../packages/client/src/internal.ts';
-import { errorTable, Failure } from '../base/errors.ts';
+import { Failure } from '../base/errors.ts';
 import { quotedName } from '../base/sql-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { importScratchOf } from '../protocol/internal-files.ts';
 import { nameOfText } from '../protocol/kinds.ts';
-import { ClientError } from '../wire/client-error.ts';
+import { ClientError, isServerError } from '../wire/client-error.ts';
 import type { LeaderAccess } from './leader-access.ts';
 import { LockedDatabase } from './locked-database.ts';
 
@@ -36,8 +36,7 @@ export async function withRebuiltCopy<Result>(
 ): Promise<Result> {
   const scratch = importScratchOf(database);
   await upload(scratch).catch((error: unknown) => {
-    if (!(error instanceof ClientError && error.message === errorTable.databaseExists.message))
-      throw error;
+    if (!isServerError(error, 'databaseExists')) throw error;
     throw new Failure(
       `another import into ${database} is running, or was killed: wait for it, or drop its scratch database with \`dqlited database drop ${scratch}\``,
     );
@@ -91,7 +90,7 @@ function rebuild(
         const isOfRows =
           error instanceof ClientError &&
           error.code === 'refused' &&
-          error.message !== errorTable.droppedMeanwhile.message;
+          error.errorName !== 'droppedMeanwhile';
         throw isOfRows ? refusal(error.message) : error;
       }
     }

@@ -614,6 +614,21 @@ export const conflictCode = 517;
 /** Identifies an entry of the error table. Compare errors by this name, not by their message. */
 export type ErrorName = keyof typeof errorTable;
 
+const errorNames = Object.keys(errorTable) as ErrorName[];
+
+/**
+ * Identifies an error that a server has sent, since the protocol carries only its code and message.
+ * Returns undefined for SQLite's own errors. If one message begins with another, the table must list
+ * the longer one first.
+ */
+export function errorNameOf(wire: number | undefined, message: string): ErrorName | undefined {
+  return errorNames.find((name) => {
+    if (errorTable[name].wire !== wire) return false;
+    const [start = '', ...others] = errorTable[name].message.split(/NAME|DATABASE/);
+    return message.startsWith(start) && others.every((part) => message.includes(part));
+  });
+}
+
 /** Renders the error table as Markdown for docs/reference/errors.md. */
 export function describeErrors(): string {
   const lines = Object.entries<ErrorRow>(errorTable).map(

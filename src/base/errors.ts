@@ -1,4 +1,4 @@
-import { type ErrorName, errorTable } from './error-table.ts';
+import { type ErrorName, errorNameOf, errorTable } from './error-table.ts';
 
 export { describeErrors, type ErrorName, errorTable } from './error-table.ts';
 
@@ -58,6 +58,11 @@ export class DqliteError extends Error {
     const { wire, message } = errorTable[name];
     const text = message.replace(/NAME|DATABASE/g, (word) => (word === 'NAME' ? who : what));
     return new DqliteError(name, wire, text);
+  }
+
+  /** Reconstructs an error from the code and message in a server's response. */
+  static received(wire: number, message: string, position?: number): DqliteError {
+    return new DqliteError(errorNameOf(wire, message) ?? 'sqlite', wire, message, position);
   }
 
   /** Reconstructs an error received from another thread, since its class is lost in transit. */

@@ -1,7 +1,7 @@
 import { CommanderError } from 'commander';
-import { errorTable, isExpected, stackVariable, UsageError } from '../base/errors.ts';
+import { isExpected, stackVariable, UsageError } from '../base/errors.ts';
 import { missingSqlHint } from '../base/missing-sql.ts';
-import { ClientError, type ClientErrorCode } from '../wire/client-error.ts';
+import { ClientError, type ClientErrorCode, isServerError } from '../wire/client-error.ts';
 import { NoServerError } from '../wire/leader.ts';
 import type { Terminal } from './output/terminal.ts';
 
@@ -20,8 +20,7 @@ const nextSteps: { readonly [code in ClientErrorCode]?: string } = {
   protocol: 'check that --servers names dqlite servers',
 };
 
-/** Both errors mean that the command has no certificate, or the wrong one. */
-const certificateErrors = [errorTable.tlsNeeded.message, errorTable.certificateNeeded.message];
+/** The advice if the command has no certificate, or the wrong one. */
 const nameCertificate =
   'name your certificate with --tls-dir, or use sudo on the machine of the server; with --auth-token, --tls-ca is enough';
 
@@ -72,7 +71,7 @@ export function explain(error: unknown, environment: Terminal['environment']): E
 
 function nextStep(error: ClientError): string | undefined {
   if (error instanceof NoServerError) return isItRunning;
-  const lacksCertificate = certificateErrors.some((text) => error.message.startsWith(text));
+  const lacksCertificate = isServerError(error, 'tlsNeeded', 'certificateNeeded');
   return lacksCertificate ? nameCertificate : nextSteps[error.code];
 }
 

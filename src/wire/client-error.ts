@@ -1,3 +1,5 @@
+import { type ErrorName, errorNameOf } from '../base/error-table.ts';
+
 /** The cause of a failure. Programs should check this code rather than the message. */
 export type ClientErrorCode =
   /** The server is not, or is no longer, the leader. The request was not executed. */
@@ -39,6 +41,11 @@ export class ClientError extends Error {
    * docs/reference/errors.md.
    */
   readonly wire: number | undefined;
+  /**
+   * The name in the error table, if the error is from there. It survives a rewording of the message.
+   * @internal
+   */
+  readonly errorName: ErrorName | undefined;
   /** True if the request was definitely not executed and a retry may succeed. */
   readonly retryable: boolean;
 
@@ -49,7 +56,10 @@ export class ClientError extends Error {
   ) {
     super(message, details.cause === undefined ? undefined : { cause: details.cause });
     this.code = code;
-    this.wire = details.wire;
+    const { cause, wire } = details;
+    this.wire = wire;
+    const isReworded = cause instanceof ClientError && cause.wire === wire;
+    this.errorName = errorNameOf(wire, message) ?? (isReworded ? cause.errorName : undefined);
     this.retryable = details.retryable ?? (code === 'notLeader' || code === 'noLeader');
     // biome-ignore lint/correctness/noConstructorReturn: the error code selects the subclass
     if (new.target === ClientError) return new classes[code](code, message, details);
@@ -61,6 +71,14 @@ export class ClientError extends Error {
     const retryable = code === 'notLeader' || code === 'busy';
     return new ClientError(code, message, { wire, retryable });
   }
+}
+
+/**
+ * Returns true if a server has answered with one of these errors.
+ * @internal
+ */
+export function isServerError(error: unknown, ...names: readonly ErrorName[]): boolean {
+  return error instanceof ClientError && names.some((name) => name === error.errorName);
 }
 
 /** SQLite or the server rejected the request. See `wire` for the reason. */

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net';
-import { errorTable } from '../base/error-table.ts';
+import { errorNameOf } from '../base/error-table.ts';
 import { WireError } from '../base/errors.ts';
 import { Framer } from '../protocol/framer.ts';
 import type { Route } from '../protocol/relay.ts';
@@ -340,7 +340,7 @@ export class Connection {
     // request. A TLS socket may report bytes as unsent even after the server has read them and
     // responded, so with TLS, check for the "message too large" error instead.
     return 'encrypted' in this.socket
-      ? response.message.startsWith(errorTable.messageTooLarge.message)
+      ? errorNameOf(response.code, response.message) === 'messageTooLarge'
       : this.socket.writableLength > 0;
   }
 

@@ -4,11 +4,11 @@ import { errorTable } from '../../src/base/errors.ts';
 import { ClientError } from '../../src/wire/client-error.ts';
 
 t.test('a change that runs out of time behind another reports that one', async (t) => {
-  const { message } = errorTable.changeInProgress;
+  const { message, wire } = errorTable.changeInProgress;
   const deadline = new AbortController();
   let attempts = 0;
   const change = async () => {
-    if (++attempts < 3) throw new ClientError('refused', message);
+    if (++attempts < 3) throw ClientError.ofFailure(wire, message);
     deadline.abort();
     throw new ClientError('timeout', 'the deadline passed');
   };

@@ -100,6 +100,19 @@ t.test('both npm packages work where they are installed', async (t) => {
   }
 
   await writeFile(
+    join(project, 'rows.mjs'),
+    `import { connect } from '@dqlited/client';
+    const database = await connect({ servers: [process.argv[2]], database: 'app' });
+    await database.exec('SELECT 1').catch((error) => console.log(error.errorName));
+    await database.close();`,
+  );
+  t.equal(
+    await run(project, process.execPath, 'rows.mjs', server.address),
+    'rowsYielded\n',
+    "the bundle has the messages by which it identifies a server's errors",
+  );
+
+  await writeFile(
     join(project, 'uncaught.mjs'),
     "import { connect } from '@dqlited/client';\nawait connect('nonsense://');",
   );

@@ -1,9 +1,8 @@
 // Determines whether a write was executed after its response was lost. docs/guides/exactly-once.md
 // explains why the result is reliable.
 
-import { errorTable } from '../../../src/base/error-table.ts';
 import { internalHint } from '../../../src/base/sql-hints.ts';
-import { ClientError, SqlError } from '../../../src/wire/client-error.ts';
+import { ClientError, isServerError, SqlError } from '../../../src/wire/client-error.ts';
 import type { Deadline } from '../../../src/wire/deadline.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import type { BoundSql } from './parameters.ts';
@@ -190,7 +189,7 @@ function isRowMissing(error: unknown): boolean {
 }
 
 function isOverQuota(error: unknown): boolean {
-  return error instanceof SqlError && error.message.startsWith(errorTable.overMaxSize.message);
+  return isServerError(error, 'overMaxSize');
 }
 
 /**

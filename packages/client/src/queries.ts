@@ -10,8 +10,6 @@ import type { Sql } from './sql.ts';
 import type { RunResult, Statement } from './statement.ts';
 import type { Parameters, Reading, Result } from './values.ts';
 
-/** The start of the server's error message when a statement passed to `exec` returns rows. */
-const rowsYielded = 'rows yielded';
 const returnsRows = 'the statement returns rows: call query() or run() instead of exec()';
 
 /**
@@ -131,7 +129,7 @@ export abstract class Queries {
     try {
       return resultOf(await this.execute(call), this.reading);
     } catch (error) {
-      throw error instanceof SqlError && error.message.startsWith(rowsYielded)
+      throw error instanceof SqlError && error.errorName === 'rowsYielded'
         ? new SqlError('refused', returnsRows, { wire: error.wire, cause: error })
         : error;
     }

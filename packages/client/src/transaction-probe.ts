@@ -1,5 +1,5 @@
-import { abortCode, errorTable } from '../../../src/base/error-table.ts';
-import { BusyError, ClientError, SqlError } from '../../../src/wire/client-error.ts';
+import { abortCode } from '../../../src/base/error-table.ts';
+import { BusyError, ClientError, isServerError, SqlError } from '../../../src/wire/client-error.ts';
 import { Deadline } from '../../../src/wire/deadline.ts';
 import type { DatabaseConnection } from './database-connection.ts';
 import { isConflict } from './retry.ts';
@@ -30,8 +30,8 @@ export async function fateOf(connection: DatabaseConnection): Promise<Fate> {
     const deadline = Deadline.of({ timeoutMs: responseTimeoutMs });
     await connection.exec('SELECT 1 WHERE 0; BEGIN', [], deadline);
   } catch (error) {
-    if (isRefusal(error, 'within a transaction')) return 'open';
-    if (!isAbort(error) && !isRefusal(error, 'may only read')) {
+    if (sqliteSays(error, 'within a transaction')) return 'open';
+    if (!isAbort(error) && !isServerError(error, 'mayOnlyRead', 'leased')) {
       connection.giveUp('the state of its transaction is unknown');
       throw error;
     }
@@ -43,7 +43,7 @@ export async function fateOf(connection: DatabaseConnection): Promise<Fate> {
 
 /** Returns true if the error means that the server itself rolled back the transaction. */
 export function isAbort(error: unknown): boolean {
-  if (isRefusal(error, errorTable.transactionAborted.message)) return true;
+  if (isServerError(error, 'transactionAborted')) return true;
   return error instanceof ClientError && (error.wire === abortCode || error.code === 'busy');
 }
 
@@ -56,7 +56,7 @@ export async function rollBack(connection: DatabaseConnection, hint = ''): Promi
   try {
     await connection.exec(`${hint}ROLLBACK`, [], Deadline.of({ timeoutMs: responseTimeoutMs }));
   } catch (error) {
-    if (!isRefusal(error, 'no transaction is active')) connection.close();
+    if (!sqliteSays(error, 'no transaction is active')) connection.close();
   }
 }
 
@@ -71,6 +71,7 @@ export async function endAfter(
   else connection.close();
 }
 
-function isRefusal(error: unknown, reason: string): boolean {
+/** Only the message tells apart SQLite's errors with the code SQLITE_ERROR. */
+function sqliteSays(error: unknown, reason: string): boolean {
   return error instanceof SqlError && error.message.includes(reason);
 }

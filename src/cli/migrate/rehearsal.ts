@@ -1,4 +1,5 @@
-import { errorTable, isExpected } from '../../base/errors.ts';
+import { isExpected } from '../../base/errors.ts';
+import { isServerError } from '../../wire/client-error.ts';
 import type { NewSession } from '../each-database.ts';
 import { explain } from '../failure.ts';
 import { type LostData, lostData, takeCensus } from './census.ts';
@@ -85,9 +86,9 @@ async function rehearseOn(migrator: Migrator, database: string): Promise<Rehears
 
 async function failureOf(cause: Error, migrator: Migrator): Promise<Failed> {
   const { file, line } = migrator.position;
-  const at = cause.message.indexOf(errorTable.overMaxSize.message);
-  const lacksLine = line === undefined && at >= 0;
+  const lacksLine = line === undefined && isServerError(cause, 'overMaxSize');
   const found = lacksLine ? await migrator.lineOverMaxSize() : undefined;
   if (found === undefined) return { error: explain(cause, {}).line ?? '', file, line };
-  return { error: `${file}, line ${found}: ${cause.message.slice(at)}`, file, line: found };
+  const error = cause.message.replace(`${file}:`, () => `${file}, line ${found}:`);
+  return { error, file, line: found };
 }

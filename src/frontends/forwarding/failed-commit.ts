@@ -14,7 +14,7 @@ export function failedCommitOf(error: unknown): FailedCommit | undefined {
 
 export function errorOfFailedCommit([code, message]: FailedCommit): Error {
   if (code === 'lost') return new TransactionLost(message);
-  return code === 'unknown' ? new OutcomeUnknown(message) : DqliteError.fromSqlite(code, message);
+  return code === 'unknown' ? new OutcomeUnknown(message) : DqliteError.received(code, message);
 }
 
 /**

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { backoffMs } from '../../base/backoff.ts';
-import { DqliteError, errorTable } from '../../base/errors.ts';
+import { DqliteError } from '../../base/errors.ts';
 import { openFlag } from '../../protocol/open-flags.ts';
 import { IdleSessions, type SessionTarget } from './idle-sessions.ts';
 import type { Links } from './links.ts';
@@ -75,8 +75,8 @@ export class LeaderSessions {
         return session;
       } catch (error) {
         if (!isTransient(error)) throw error;
-        const { message } = error as Error;
-        reason = message === errorTable.notLeader.message ? 'no leader was found in time' : message;
+        const isNotLeader = error instanceof DqliteError && error.code === 'notLeader';
+        reason = isNotLeader ? 'no leader was found in time' : (error as Error).message;
       }
       if (performance.now() > deadline) throw DqliteError.of('notLeader', reason);
       await pause(backoffMs(backoff, retries));

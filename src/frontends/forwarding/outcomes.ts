@@ -43,20 +43,20 @@ export function isRefusal(error: unknown): boolean {
   if (!(error instanceof DqliteError)) return false;
   // When the server closes a session's database, for example on losing leadership, it rejects the
   // session's next request with `noDatabase`. That request was not executed either.
-  const hasNoDatabase = error.message === errorTable.noDatabase.message;
-  return error.wire === errorTable.notLeader.wire || hasNoDatabase;
+  return error.wire === errorTable.notLeader.wire || error.code === 'noDatabase';
 }
 
-/** The errors with which a server refuses a connection. One from another server has only its text. */
-const noRoomMessages: ReadonlySet<string> = new Set(
-  (
-    ['noDescriptors', 'tooManyConnections', 'connectionsReserved', 'tooManyToDatabase'] as const
-  ).map((name) => errorTable[name].message),
-);
+/** The errors with which a server refuses a connection. */
+const noRoomErrors: readonly DqliteError['code'][] = [
+  'noDescriptors',
+  'tooManyConnections',
+  'connectionsReserved',
+  'tooManyToDatabase',
+];
 
 /** Returns true if a server had no room for another connection, so that nothing was executed. */
 export function lacksRoom(error: unknown): boolean {
-  return error instanceof DqliteError && noRoomMessages.has(error.message);
+  return error instanceof DqliteError && noRoomErrors.includes(error.code);
 }
 
 /** Returns true if the connection or the leader was lost while the request was in flight. */
@@ -103,10 +103,10 @@ export function partlyCommitted(statements: number, cause: string): OutcomeUnkno
  * same way.
  */
 export function isSessionFailure(error: unknown): boolean {
-  return error instanceof DqliteError && error.message === errorTable.sessionFailed.message;
+  return error instanceof DqliteError && error.code === 'sessionFailed';
 }
 
 /** Returns true if SQLite failed internally and the session no longer has a database. */
 export function hasLostDatabase(error: unknown): boolean {
-  return error instanceof DqliteError && error.message === errorTable.engineRestarted.message;
+  return error instanceof DqliteError && error.code === 'engineRestarted';
 }

@@ -106,7 +106,7 @@ async function connect({
   } catch (error) {
     if (!(error instanceof ClientError) || error.wire === undefined) throw error;
     if (identity.grant === undefined || error.wire !== errorTable.unrecognizedSchema.wire)
-      throw DqliteError.fromSqlite(error.wire, error.message);
+      throw DqliteError.received(error.wire, error.message);
     const advice = 'the leader runs C dqlite, which does not support tokens: upgrade it';
     throw DqliteError.of('wrongToken', advice);
   } finally {

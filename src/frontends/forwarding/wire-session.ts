@@ -452,5 +452,5 @@ export function followsCommit(error: unknown): boolean {
 }
 
 function failureOf(code: number, message: string, position = -1): DqliteError {
-  return DqliteError.fromSqlite(code, message, position < 0 ? undefined : position);
+  return DqliteError.received(code, message, position < 0 ? undefined : position);
 }

@@ -227,7 +227,7 @@ export function toHttpError(error: unknown): unknown {
   if (error instanceof UsageError || (error instanceof ClientError && error.code === 'misuse'))
     return malformed(error.message);
   if (error instanceof ClientError && error.wire !== undefined && !isUncertain(error)) {
-    return failureOf(DqliteError.fromSqlite(error.wire, error.message));
+    return failureOf(DqliteError.received(error.wire, error.message));
   }
   if (!(error instanceof ClientError || error instanceof Failure)) return error;
   return new HttpError(

@@ -69,7 +69,7 @@ export class Relay {
     if (response?.kind !== 'failure' || response.code === errorTable.unrecognizedSchema.wire)
       throw DqliteError.of('leaderTooOld');
     if (response.code === errorTable.notLeader.wire) throw DqliteError.of('notLeader');
-    throw DqliteError.fromSqlite(response.code, response.message);
+    throw DqliteError.received(response.code, response.message);
   }
 
   /** Starts to copy the leader's responses to the client. */

@@ -1,5 +1,5 @@
-import { errorTable } from '../../base/errors.ts';
 import type { ContactFailure } from '../../protocol/report.ts';
+import { isServerError } from '../client-error.ts';
 import { dialErrorOf } from '../dialing/dial-error.ts';
 import { refusalOf } from '../socket.ts';
 import { tlsProblemOf } from '../tls-errors.ts';
@@ -20,8 +20,7 @@ export function contactFailureOf(error: Error): ContactFailure {
   }
   // The other server checks this one's certificate after the handshake, and by its own clock.
   const { message } = error;
-  const refusals = [errorTable.certificateNeeded, errorTable.tlsNeeded];
-  if (!refusals.some((refusal) => message.startsWith(refusal.message))) {
+  if (!isServerError(error, 'certificateNeeded', 'tlsNeeded')) {
     return { step: 'response', reason: message };
   }
   const step = outsideValidity.test(message) ? 'clock' : 'certificate';

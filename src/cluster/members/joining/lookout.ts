@@ -1,9 +1,8 @@
 import { hostOf } from '../../../base/address.ts';
-import { errorTable } from '../../../base/error-table.ts';
 import { anySignal } from '../../../base/signals.ts';
 import type { Config } from '../../../settings/config.ts';
 import type { Identity } from '../../../storage/directory/app-files.ts';
-import { ClientError } from '../../../wire/client-error.ts';
+import { isServerError } from '../../../wire/client-error.ts';
 import { memberReportVia, membersKnownBy, reportOf } from '../../../wire/queries/cluster.ts';
 import { listedServers } from '../../../wire/queries/listed-servers.ts';
 import { isListening } from '../../../wire/queries/listening.ts';
@@ -22,8 +21,7 @@ export function lookout(config: Config, { address, id }: Identity, dial: Dial): 
       return members !== undefined || signal.aborted ? { isStalled: !members } : undefined;
     }
     const reaches = await memberReportVia(at, id, signal, dial).catch((error) => {
-      const { message } = errorTable.memberUnreachable;
-      const hasFailed = error instanceof ClientError && error.message.includes(message);
+      const hasFailed = isServerError(error, 'memberUnreachable');
       return hasFailed || signal.aborted ? ('nobody' as const) : undefined;
     });
     return { report, reaches };

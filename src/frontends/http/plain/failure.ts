@@ -1,4 +1,4 @@
-import { DqliteError, errorTable } from '../../../base/errors.ts';
+import { DqliteError } from '../../../base/errors.ts';
 import { inSlices } from '../../../runtime/slices/time-slice.ts';
 import { partlyCommitted, TransactionLost } from '../../forwarding/outcomes.ts';
 import { locationOf } from '../body/text-location.ts';
@@ -69,12 +69,13 @@ export function failureOf(error: unknown, details: HttpError['details'] = {}): H
   const { code, extended_code, message } = toClientError(error, false);
   // SQLITE_FULL is transient only if the server is short of disk space or memory. The same code is
   // used when the request itself exceeds a limit, and retrying that is pointless.
-  const isUnavailable = [
-    errorTable.clone,
-    errorTable.diskFull,
-    errorTable.temporaryDiskFull,
-    errorTable.memoryLimit,
-  ].some((row) => row.message === message);
+  const transient: readonly DqliteError['code'][] = [
+    'clone',
+    'diskFull',
+    'temporaryDiskFull',
+    'memoryLimit',
+  ];
+  const isUnavailable = error instanceof DqliteError && transient.includes(error.code);
   const status = isUnavailable ? 503 : statusOf(code);
   return new HttpError(status, extended_code ?? code, message, details);
 }

@@ -1,5 +1,5 @@
 import { conflictCode } from '../../../base/error-table.ts';
-import { DqliteError, type ErrorName, errorTable } from '../../../base/errors.ts';
+import { DqliteError, errorTable } from '../../../base/errors.ts';
 import { baseCode, extendedCode } from '../../../base/sqlite-code-names.ts';
 import {
   lacksRoom,
@@ -18,20 +18,15 @@ export interface ClientErrorBody {
 }
 
 /** The codes that libSQL servers use for errors that don't come from SQLite. */
-const codes = new Map<string, string>(
-  Object.entries({
-    emptyStatement: 'SQL_NO_STATEMENT',
-    statementTail: 'SQL_MANY_STATEMENTS',
-    wrongParameters: 'ARGS_INVALID',
-    notLeader: 'NO_LEADER',
-    notRepeated: 'TRANSACTION_LOST',
-    transactionAborted: 'TRANSACTION_LOST',
-    transactionExpired: 'TRANSACTION_TIMEOUT',
-  } satisfies { readonly [name in ErrorName]?: string }).map(([name, code]) => [
-    errorTable[name as ErrorName].message,
-    code,
-  ]),
-);
+const codes: { readonly [name in DqliteError['code']]?: string } = {
+  emptyStatement: 'SQL_NO_STATEMENT',
+  statementTail: 'SQL_MANY_STATEMENTS',
+  wrongParameters: 'ARGS_INVALID',
+  notLeader: 'NO_LEADER',
+  notRepeated: 'TRANSACTION_LOST',
+  transactionAborted: 'TRANSACTION_LOST',
+  transactionExpired: 'TRANSACTION_TIMEOUT',
+};
 
 /**
  * The maximum length of an error message that is sent to a client. A limit is needed because
@@ -61,7 +56,7 @@ export function toClientError(error: unknown, isExtended: boolean): ClientErrorB
   if (lacksRoom(error)) return { message: error.message, code: 'BUSY' };
   const { wire } = error;
   const message = shortened(error.message) + lockDetail(error);
-  const own = codes.get(message) ?? codes.get(message.replace(/: .*/, ''));
+  const own = codes[error.code];
   if (own !== undefined) return { message, code: own };
   const extended = extendedCode(wire);
   return { message, code: isExtended ? extended : baseCode(wire), extended_code: extended };
@@ -73,5 +68,6 @@ export function toClientError(error: unknown, isExtended: boolean): ClientErrorB
  */
 function lockDetail({ code, wire }: DqliteError): string {
   if (wire === conflictCode) return ': transaction conflict';
-  return wire === errorTable.busy.wire && (code === 'busy' || code === 'sqlite') ? ': busy' : '';
+  const isOfStatement = code === 'busy' || code === 'threadsBusy' || code === 'sqlite';
+  return wire === errorTable.busy.wire && isOfStatement ? ': busy' : '';
 }

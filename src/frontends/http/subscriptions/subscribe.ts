@@ -1,4 +1,4 @@
-import { DqliteError, errorTable } from '../../../base/errors.ts';
+import { DqliteError } from '../../../base/errors.ts';
 import type { Lifetime } from '../../../base/lifetime.ts';
 import { LiveMemoryFull } from '../../../changes/live/live-memory.ts';
 import { DatabaseDropped, DropNotRuledOut } from '../../../changes/live/live-query.ts';
@@ -64,10 +64,7 @@ export interface Stream {
 /** How often an idle subscriber's permissions are rechecked. */
 const checkMs = 1000;
 
-const memoryMessages: readonly string[] = [
-  errorTable.clientMemoryFull.message,
-  errorTable.memoryLimit.message,
-];
+const memoryErrors: readonly DqliteError['code'][] = ['clientMemoryFull', 'memoryLimit'];
 
 /**
  * Streams the lines that `produce` sends, for as long as the client may read the database. An error
@@ -266,7 +263,7 @@ function subscriptionFailureOf(error: unknown): HttpError {
   const isTransient =
     error instanceof DropNotRuledOut ||
     error instanceof LiveMemoryFull ||
-    (error instanceof DqliteError && memoryMessages.includes(error.message));
+    (error instanceof DqliteError && memoryErrors.includes(error.code));
   return isTransient ? new HttpError(503, 'BUSY', error.message) : failureOf(error);
 }
 
