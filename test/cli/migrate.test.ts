@@ -54,6 +54,20 @@ function folder(name: string, files: Record<string, string | Buffer>): string {
 const migrate = (name: string, files: Record<string, string | Buffer>, ...flags: string[]) =>
   command('migrate', name, folder(name, files), ...flags);
 
+t.test('the command says when it creates a database', async (t) => {
+  const files = { '1.sql': 'CREATE TABLE t (x)', '2.sql': '' };
+  const steps = (name: string) =>
+    `${name} is now at 1.sql\n${name} is now at 2.sql\n${name} is up to date\n`;
+  for (const flag of ['--dry-run', '--rehearse']) {
+    const { err } = await migrate('new', files, flag);
+    t.match(err, /^new does not exist, and would be created\n/, flag);
+  }
+  t.equal((await migrate('new', files)).err, `created the database new\n${steps('new')}`);
+  await command('database', 'create', 'prepared');
+  t.equal((await migrate('prepared', files)).err, steps('prepared'));
+  t.match((await migrate('stillborn', { '1.sql': 'SELEKT' })).err, /^stillborn: 1.sql, line 1/);
+});
+
 t.test('files apply once, in natural order, however they were saved', async (t) => {
   const note = (text: string) => `INSERT INTO log VALUES ('${text}')`;
   const files = {

@@ -1,4 +1,5 @@
 import { type Command, Option } from 'commander';
+import { askForSettings } from '../../admin/database-settings.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { escapedBreaks } from '../../base/json.ts';
@@ -145,6 +146,9 @@ class MigrateRun {
     this.#sayGrouped(checked.flatMap(([name, { note }]) => (note ? [[name, note]] : [])));
     // A rehearsal has these in its report.
     if (isFolderAtFault || !this.#options.rehearse) this.#sayGrouped([...this.#failures]);
+    const isNew = await this.#isNew(checked);
+    if (isNew && (this.#options.dryRun || this.#options.rehearse))
+      this.#say(`${names[0]} does not exist, and would be created`);
     if (this.#options.dryRun) return this.#show(checked);
     if (isFolderAtFault) {
       const where = this.#options.each ? ` in ${conflicts.length} of ${records} databases` : '';
@@ -154,7 +158,7 @@ class MigrateRun {
     }
     const due = new Map(checked.filter(([, plan]) => !isDone(plan)));
     if (this.#options.rehearse) return this.#rehearse(names, [...due.keys()]);
-    const migrated = await this.#migrate(due);
+    const migrated = await this.#migrate(due, isNew);
     const failed = this.#failures.size;
     const summary = this.#options.each
       ? `${migrated} migrated, ${checked.length - due.size} already up to date, ${failed} failed`
@@ -163,13 +167,22 @@ class MigrateRun {
     say(this.#terminal, summary);
   }
 
+  /** Returns true if the first step creates the database. A leader that runs C dqlite cannot tell. */
+  async #isNew([first]: readonly (readonly [string, Plan])[]): Promise<boolean> {
+    if (this.#options.each || !first || first[1].last !== undefined || isDone(first[1]))
+      return false;
+    const asked = askForSettings(leaderFor(this.#options), first[0]);
+    return (await asked.catch(() => 'unknown')) === undefined;
+  }
+
   /** Returns the number of databases that are now up to date. */
-  async #migrate(due: ReadonlyMap<string, Plan>): Promise<number> {
-    let migrated = 0;
+  async #migrate(due: ReadonlyMap<string, Plan>, isNew: boolean): Promise<number> {
+    let [migrated, steps] = [0, 0];
     const warnings: [string, string][] = [];
     const work = async (name: string, newSession: NewSession): Promise<void> => {
       const migrator = new Migrator(newSession, this.#shared);
       const onStep = ({ last = 'the start' }: Plan): void => {
+        if (isNew && ++steps === 1) this.#say(`created the database ${name}`);
         if (!this.#options.each) this.#say(`${name} is now at ${last}`);
       };
       try {
