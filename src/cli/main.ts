@@ -1,3 +1,4 @@
+import type { Command } from 'commander';
 import { withoutSecrets } from '../base/secrets.ts';
 import { keepCompiledCode } from '../runtime/process/compiled-code.ts';
 import { tuneMimalloc } from '../runtime/process/memory-policy/allocator.ts';
@@ -5,6 +6,7 @@ import { packageVersion } from '../runtime/process/package-version.ts';
 import { exitCode, explain } from './failure.ts';
 import { processTerminal, say, serverTerminal, type Terminal } from './output/terminal.ts';
 import { createProgram } from './program.ts';
+import { sourceNotes } from './setting-sources.ts';
 
 /** The time that the output of `run` gets to drain after its program has ended. */
 const drainMs = 1000;
@@ -41,7 +43,7 @@ function dropEmptyVariables(): void {
   }
 }
 
-/** Runs a command line and returns its exit code. A failure is printed as one line on stderr. */
+/** Runs a command line and returns its exit code. A failure is printed on stderr. */
 export async function run(args: readonly string[], terminal: Terminal): Promise<number> {
   const program = await createProgram(terminal, packageVersion(), args[0]);
   if (args.length === 0) {
@@ -52,13 +54,15 @@ export async function run(args: readonly string[], terminal: Terminal): Promise<
     await program.parseAsync(args, { from: 'user' });
     return exitCode.done;
   } catch (error) {
-    return reportFailure(error, terminal);
+    return reportFailure(error, terminal, program);
   }
 }
 
 /** Prints why a command failed, and returns its exit code. */
-function reportFailure(error: unknown, terminal: Terminal): number {
+function reportFailure(error: unknown, terminal: Terminal, program?: Command): number {
   const { line, code } = explain(error, terminal.environment);
-  if (line !== undefined) say(terminal, `dqlited: ${withoutSecrets(line)}`);
+  if (line === undefined) return code;
+  say(terminal, `dqlited: ${withoutSecrets(line)}`);
+  for (const note of program ? sourceNotes(line, program) : []) say(terminal, note);
   return code;
 }

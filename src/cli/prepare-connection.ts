@@ -6,6 +6,7 @@ import { addresses } from '../settings/setting-kinds.ts';
 import { problemOfTls, type TlsFiles, tlsFilesOf } from '../settings/tls-files.ts';
 import { type Dial, dialWithLogin, loginIn } from '../wire/socket.ts';
 import type { Terminal } from './output/terminal.ts';
+import { addSource } from './setting-sources.ts';
 import { noteScheme, type ServersOptions } from './shared-options.ts';
 
 /** Loaded on demand, because a command that is given its servers does not need it. */
@@ -23,6 +24,9 @@ export async function prepareConnection(
 ): Promise<void> {
   await fallBackOnVariable(command, environment);
   const source = command.getOptionValueSource('servers');
+  const { DQLITED_DATA_DIR: value } = environment;
+  if (value && (source ?? 'default') === 'default' && command.opts().dataDir === undefined)
+    addSource(command, { flags: '--data-dir <DIR>', spelling: 'DQLITED_DATA_DIR', value });
   if (source === undefined) return;
   const status =
     source === 'default'
@@ -59,6 +63,7 @@ async function fallBackOnVariable(
   const reading = addresses.read(environment.DQLITED_SERVERS);
   if (!('value' in reading)) throw new UsageError(`DQLITED_SERVERS must be ${reading.expected}`);
   command.setOptionValueWithSource('servers', reading.value, 'env');
+  command.options.find(({ long }) => long === '--servers')?.env('DQLITED_SERVERS');
   noteScheme(command, environment.DQLITED_SERVERS);
 }
 

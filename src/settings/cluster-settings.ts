@@ -122,6 +122,7 @@ export const clusterSettings = {
     shares: 'nothing',
     doc: 'How often to send new entries to followers not needed for the quorum; 0 sends immediately',
     note: 'Batching saves those followers CPU time and fsyncs.',
+    hidden: true,
   }),
   slowDiskHandover: setting({
     kind: time('MS', 0, hour),

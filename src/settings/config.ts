@@ -54,11 +54,13 @@ interface Given {
  * Merges and validates the settings. Flags take precedence over environment variables, followed by
  * the configuration file and then the defaults. Unknown variables are ignored, because
  * orchestrators inject names such as `DQLITED_PORT`.
+ * @param onSource called for each setting that comes from a variable or the file
  * @throws UsageError listing every invalid setting
  */
 export function loadConfig(
   flags: FlagTexts,
   environment: { readonly [variable: string]: string | undefined },
+  onSource?: (name: SettingName, spelling: string, value: unknown) => void,
 ): Config {
   const problems: string[] = [];
   const warnings: string[] = [];
@@ -78,6 +80,7 @@ export function loadConfig(
     origins[name] = given?.origin ?? 'default';
     if ('value' in reading) values[name] = reading.value;
     else problems.push(`${given?.spelling} must be ${reading.expected}, not "${given?.text}"`);
+    if (given && given.origin !== 'flag') onSource?.(name, given.spelling, values[name]);
     if ('warning' in reading) warnings.push(`${given?.spelling} ${reading.warning}`);
   }
   if (problems.length === 0) {

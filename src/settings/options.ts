@@ -242,6 +242,7 @@ export const settings = {
     group: 'limits',
     shares: 'nothing',
     doc: 'Minimum pause between two runs of a live query',
+    hidden: true,
   }),
   maxLiveRuns: setting({
     kind: integer('N', 1, 10_000),
@@ -288,6 +289,7 @@ export const settings = {
     shares: 'nothing',
     doc: 'Maximum TLS handshakes per second from one address, for clients without a valid certificate',
     note: 'Excess handshakes are delayed. Raise the limit if many password clients share one proxy and open a connection for each request.',
+    hidden: true,
   }),
   maxMessageSize: setting({
     kind: size(65_536, gibibyte),
@@ -382,6 +384,7 @@ export const settings = {
     group: 'limits',
     shares: 'nothing',
     doc: 'Maximum number of commits in flight per database; further writers wait',
+    hidden: true,
   }),
   maxUncommittedPages: setting({
     kind: integer('N', 1, 1_000_000),
@@ -389,6 +392,7 @@ export const settings = {
     group: 'limits',
     shares: 'nothing',
     doc: 'Maximum number of changed pages in flight per database; further writers wait',
+    hidden: true,
   }),
   maxReturningSize: setting({
     kind: size(4096, gibibyte),
@@ -437,6 +441,7 @@ export const settings = {
     group: 'operation',
     shares: 'nothing',
     doc: 'How long a starting server waits for its own name to resolve',
+    hidden: true,
   }),
   stopTimeout: setting({
     kind: time('MS', 0, hour),

@@ -38,6 +38,8 @@ export interface Setting<T = unknown> {
   readonly note?: string;
   /** Set if the flag of a list may be given several times, which adds to the list. */
   readonly repeatable?: true;
+  /** Set for a tuning setting that no guide needs, which only the reference lists. */
+  readonly hidden?: true;
   /** Set if `dqlited settings` can change the value in a running server. */
   readonly live?: true;
 }

@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
@@ -10,6 +11,7 @@ import { packagedService } from '../../src/cli/local-server.ts';
 import { run } from '../../src/cli/main.ts';
 import type { Terminal } from '../../src/cli/output/terminal.ts';
 import { resolver } from '../../src/runtime/native/resolver.ts';
+import { flagOf, settingNames, settingOf, variableOf } from '../../src/settings/options.ts';
 import { failedAt } from '../../src/wire/dialing/dial-error.ts';
 import { lookupError } from '../../src/wire/dialing/system-lookup.ts';
 import { bufferedText } from '../support/buffered-text.ts';
@@ -46,8 +48,10 @@ async function dqlited(
 }
 
 /** Runs a command line in a separate process. */
-function dqlitedProcess(args: readonly string[]): Promise<Ended> {
-  const child = spawn(...outside(join(root, 'bin/dqlited'), args), { cwd: directory });
+function dqlitedProcess(args: readonly string[], variables = {}): Promise<Ended> {
+  // biome-ignore lint/style/noProcessEnv: the child inherits the environment
+  const env = { ...process.env, ...variables };
+  const child = spawn(...outside(join(root, 'bin/dqlited'), args), { cwd: directory, env });
   let [out, err] = ['', ''];
   child.stdout.on('data', (bytes) => {
     out += bytes;
@@ -90,6 +94,62 @@ t.test('--help and --version print to stdout and end with code 0', async (t) => 
   t.match(help, { code: done, err: '' });
   t.match(help.out, /Limits:[\s\S]*--busy-timeout <MS>[\s\S]*Examples:/);
   t.match(version, { code: done, out: /^\d+\.\d+\.\d+\n$/ });
+});
+
+t.test('a tuning flag works, and is in the reference but not in the help', async (t) => {
+  const { out } = await dqlited(['start', '--help']);
+  const reference = readFileSync(join(root, 'docs/reference/configuration.md'), 'utf8');
+  for (const name of settingNames) {
+    const isListed = [out.includes(` ${flagOf(name)} `), reference.includes(variableOf(name))];
+    t.strictSame(isListed, [settingOf(name).hidden !== true, true], name);
+  }
+  const ended = await dqlited(['start', '--live-interval', '0']);
+  t.match(ended, { code: misused, err: /--live-interval must be/ });
+});
+
+t.test('an error names the variable or file that a setting comes from', async (t) => {
+  const taken = createServer().listen(0, '127.0.0.1');
+  t.teardown(() => taken.close());
+  await once(taken, 'listening');
+  const busy = `127.0.0.1:${(taken.address() as AddressInfo).port}`;
+  const [file, absent] = [join(directory, 'sources.yaml'), join(directory, 'absent')];
+  writeFileSync(file, 'snapshot-trailing: 10\nbusy-timeout: 10\n');
+  const start = ['start', '--dry-run', '--data-dir', join(directory, 'sources')];
+  const sql = ['sql', 'app', 'SELECT 1'];
+  const cases: [args: string[], variables: Record<string, string>, notes: string[]][] = [
+    [start, { DQLITED_VOTERS: '4', DQLITED_ID: '7' }, ['--voters comes from DQLITED_VOTERS']],
+    [[...start, '--voters', '4'], { DQLITED_VOTERS: '3' }, []],
+    [start, { DQLITED_VOTERS: 'x' }, []],
+    [
+      [...start, '--config', file],
+      {},
+      [`--snapshot-trailing comes from snapshot-trailing in ${file}`],
+    ],
+    [start, { DQLITED_CONFIG: absent }, ['--config comes from DQLITED_CONFIG']],
+    [start, { DQLITED_ADDRESS: busy }, ['--address comes from DQLITED_ADDRESS']],
+    [
+      start,
+      { DQLITED_TLS_DIR: './absent', DQLITED_TLS: 'required' },
+      ['--tls-dir comes from DQLITED_TLS_DIR'],
+    ],
+    [[...sql, '-s', busy], { DQLITED_TLS_DIR: absent }, ['--tls-dir comes from DQLITED_TLS_DIR']],
+    [
+      sql,
+      { DQLITED_SERVERS: `127.0.0.1:${await freePort()}` },
+      ['--servers comes from DQLITED_SERVERS'],
+    ],
+    [['status'], { DQLITED_DATA_DIR: absent }, ['--data-dir comes from DQLITED_DATA_DIR']],
+  ];
+  for (const [args, variables, notes] of cases) {
+    const { err } = await dqlitedProcess(args, variables);
+    const [first, ...rest] = err.trimEnd().split('\n');
+    t.match(first, /^dqlited: /);
+    t.strictSame(
+      rest,
+      notes.map((note) => `note: ${note}`),
+      first,
+    );
+  }
 });
 
 t.test('--help lists every command under a task, within 80 columns', async (t) => {

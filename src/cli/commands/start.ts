@@ -12,6 +12,7 @@ import { defaultOf } from '../../settings/options-docs.ts';
 import { flag } from '../../settings/setting-kinds.ts';
 import { settingGroups } from '../../settings/setting-row.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
+import { addSource } from '../setting-sources.ts';
 
 /** Lets a service manager check a command line without changing it. */
 const dryRunVariable = 'DQLITED_DRY_RUN';
@@ -29,6 +30,7 @@ export function addStartCommand(program: Command, terminal: Terminal, version: s
       `
 Every setting can also be set in an environment variable (DQLITED_DATA_DIR=…) or in the --config file
 (data-dir: …). The command line overrides the environment, which overrides the file.
+A few tuning settings are listed only in docs/reference/configuration.md.
 
 Examples:
   dqlited start
@@ -45,7 +47,9 @@ Examples:
     const flags = Object.fromEntries(
       given.map((name) => [name, String(command.getOptionValue(name))]),
     );
-    const config = loadConfig(flags, terminal.environment);
+    const config = loadConfig(flags, terminal.environment, (name, spelling, value) =>
+      addSource(command, { flags: flagOf(name), spelling, value }),
+    );
     // Imported lazily, so that the other commands start faster.
     if (dryRun ?? asksForDryRun(terminal.environment)) {
       await (await import('../../server/dry-run.ts')).dryRun(config, (line) => say(terminal, line));
@@ -68,7 +72,7 @@ function asksForDryRun(environment: Terminal['environment']): boolean {
 }
 
 function optionOf(name: SettingName): Option {
-  const { doc, group, kind, repeatable } = settingOf(name);
+  const { doc, group, hidden = false, kind, repeatable } = settingOf(name);
   const words = kind.placeholder === '' ? '' : ` (${defaultOf(name).replaceAll('`', '')})`;
   const option = new Option(flagOf(name), `${doc}${words} [${variableOf(name)}]`);
   // Make Commander store the value under the setting's name. By default it would treat `--no-http`
@@ -76,5 +80,5 @@ function optionOf(name: SettingName): Option {
   option.attributeName = () => name;
   if (repeatable)
     option.argParser((text, earlier?: string) => (earlier ? `${earlier},${text}` : text));
-  return option.helpGroup(`${settingGroups[group]}:`);
+  return option.hideHelp(hidden).helpGroup(`${settingGroups[group]}:`);
 }
