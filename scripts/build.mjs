@@ -44,7 +44,7 @@ const programs = [
   ['main', 'embedded-worker', 'server-worker'],
   ['raft-worker'],
   ['examination-worker'],
-  ['explain-worker'],
+  ['explain-worker', 'requote-worker'],
 ];
 
 /** The public entry points of the `dqlited` package. */

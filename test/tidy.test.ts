@@ -79,13 +79,13 @@ const imports = {
     'frontends/relay protocol runtime/native gateway/ports gateway/access gateway/sessions gateway runtime/sockets runtime/process security/tls observe',
   'security/access':
     'protocol runtime/native gateway/ports gateway/access runtime/process observe frontends/dqlite',
-  'statistics/explain': 'protocol runtime/native runtime/process sql sql-loader',
-  'sqlite-file':
-    'statistics/explain protocol sql sql-extensions admin formats sql-loader wire runtime/process',
+  schema: 'protocol sql sql-loader',
+  'statistics/explain': 'schema protocol runtime/native runtime/process sql sql-loader',
+  'sqlite-file': 'schema protocol sql sql-extensions admin formats sql-loader wire runtime/process',
   run: 'protocol runtime/native admin wire wire/queries',
   undo: 'undo/recording protocol vfs sql storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process wire wire/queries',
   follow: 'protocol vfs client wire admin/offline runtime/native runtime/process',
-  cli: 'follow undo sql changes/diff changes/feed statistics/explain run sqlite-file protocol runtime/native client admin archive/store archive/erasure archive/format archive/restore formats security/certificates settings runtime/process observe admin/offline security/access wire wire/queries',
+  cli: 'follow undo sql changes/diff changes/feed schema statistics/explain run sqlite-file protocol runtime/native client admin archive/store archive/erasure archive/format archive/restore formats security/certificates settings runtime/process observe admin/offline security/access wire wire/queries',
   'cluster/forming': 'runtime/native protocol storage settings runtime/process wire wire/queries',
   'cluster/scrub':
     'protocol runtime/rpc runtime/process runtime/native storage vfs replica observe wire wire/queries',
@@ -110,7 +110,7 @@ const imports = {
   'changes/live':
     'protocol vfs replica gateway/ports gateway/access gateway/sessions frontends/forwarding formats runtime/slices observe',
   'frontends/http':
-    'statistics/explain sqlite-file changes/diff changes/feed changes/pages sql changes/live frontends/forwarding runtime/native runtime/process runtime/slices runtime/sockets protocol gateway/ports gateway/access gateway/sessions gateway admin formats security/certificates settings observe frontends/dqlite security/access security/tls wire',
+    'schema statistics/explain sqlite-file changes/diff changes/feed changes/pages sql changes/live frontends/forwarding runtime/native runtime/process runtime/slices runtime/sockets protocol gateway/ports gateway/access gateway/sessions gateway admin formats security/certificates settings observe frontends/dqlite security/access security/tls wire',
   kysely: '',
   'archive/thread':
     'protocol runtime/rpc runtime/native vfs replica archive/format archive/restore archive/lease archive/writer runtime/process observe cluster/raft-thread',
@@ -510,6 +510,7 @@ t.test('every source file exports something and every test tests', (t) => {
     'src/cluster/scrub/scrub-worker.ts',
     'src/cli/demo/server-worker.ts',
     'src/sqlite-file/examination-worker.ts',
+    'src/schema/requote-worker.ts',
     'packages/console/src/main.tsx',
   ];
   const silent = sources.filter((path) => !entries.includes(path) && !/^export /m.test(read(path)));

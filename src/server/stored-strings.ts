@@ -3,12 +3,8 @@ import type { Term } from '../base/ids.ts';
 import { settingsDatabase } from '../protocol/database-settings.ts';
 import { textOfName } from '../protocol/kinds.ts';
 import type { SqlStateMachine } from '../replica/state-machine.ts';
-import type { SchemaObject } from '../statistics/explain/schema.ts';
-import {
-  isResolvedOnUse,
-  mayHaveQuotedStrings,
-  singleQuoted,
-} from '../statistics/explain/single-quoted.ts';
+import type { SchemaObject } from '../schema/schema.ts';
+import { isResolvedOnUse, mayHaveQuotedStrings, singleQuoted } from '../schema/single-quoted.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { DaemonDependencies } from './daemon-dependencies.ts';
 import { storedSchemaOf } from './stored-schema.ts';

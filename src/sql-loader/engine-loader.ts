@@ -197,3 +197,8 @@ function installed(file: string): Buffer {
     });
   }
 }
+
+/** Returns the build with the most virtual tables, which no stub can stand in for. */
+export function richestEngine(): EngineName {
+  return hasFullEngine() ? 'sqlite-full' : 'sqlite-wasm';
+}

@@ -1,5 +1,5 @@
 import type { Database } from '@sqlite.org/sqlite-wasm';
-import type { SchemaObject } from '../statistics/explain/schema.ts';
+import type { SchemaObject } from '../schema/schema.ts';
 
 /** Reads the rows of `sqlite_schema` that have a definition. */
 export function schemaObjectsIn(database: Database): SchemaObject[] {

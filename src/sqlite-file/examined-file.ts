@@ -6,11 +6,11 @@ import { labelOf } from '../base/missing-sql.ts';
 import { quotedName } from '../base/sql-names.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { looksLikeDump } from '../protocol/library-version.ts';
+import { isResolvedOnUse, singleQuoted } from '../schema/single-quoted.ts';
 import {
   addedFunctionNames,
   addedTableFunctionNames,
 } from '../sql-extensions/functions/added-functions.ts';
-import { isResolvedOnUse, singleQuoted } from '../statistics/explain/single-quoted.ts';
 import { withAddedFunctions } from './added-functions.ts';
 import { replaceDefinitions, schemaObjectsIn } from './definitions.ts';
 import { computedColumns, type DependentIndex, dependentIndexes, isAbout } from './index-needs.ts';

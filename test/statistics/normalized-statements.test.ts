@@ -1,9 +1,9 @@
 // Plan: long
 
 import t from 'tap';
+import { readSchema } from '../../src/schema/schema.ts';
 import { loadEngine } from '../../src/sql-loader/engine-loader.ts';
 import { explain } from '../../src/statistics/explain/explain.ts';
-import { readSchema } from '../../src/statistics/explain/schema.ts';
 import { Harness, type HarnessOptions } from '../gateway/harness.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { needyStatements, servedStatements, shopSchema } from './explain/shop.ts';

@@ -7,13 +7,10 @@ import { Failure, UsageError } from '../../base/errors.ts';
 import { escapedBreaks } from '../../base/json.ts';
 import { onlyReads } from '../../base/sql-kinds.ts';
 import { escaped, escapedLines } from '../../base/terminal-text.ts';
+import type { PlanStep } from '../../schema/schema.ts';
+import { type Query, readSchema } from '../../schema/schema.ts';
 import { explainOnThread } from '../../statistics/explain/explain-thread.ts';
-import {
-  type Explanation,
-  type PlanStep,
-  planLines,
-} from '../../statistics/explain/explanation.ts';
-import { type Query, readSchema } from '../../statistics/explain/schema.ts';
+import { type Explanation, planLines } from '../../statistics/explain/explanation.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';
 import { type ServersOptions, withJson, withServers } from '../shared-options.ts';
 import { SqlRunner } from '../sql-runner.ts';

@@ -4,7 +4,7 @@ import { LeaderAccess } from '../../admin/leader-access.ts';
 import { Failure, isCorruptionCode, UsageError } from '../../base/errors.ts';
 import { isOneOf } from '../../base/sql-names.ts';
 import { type DumpSource, dumpAsSql, dumpSchema } from '../../formats/sql-dump.ts';
-import { singleQuotedForDump } from '../../statistics/explain/single-quoted.ts';
+import { singleQuotedForDump } from '../../schema/single-quoted.ts';
 import { ClientError } from '../../wire/client-error.ts';
 import { say } from '../output/terminal.ts';
 import type { ShellSession } from './shell-session.ts';

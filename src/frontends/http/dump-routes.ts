@@ -4,7 +4,7 @@ import { internalHint } from '../../base/sql-hints.ts';
 import { type DumpSource, dumpAsSql } from '../../formats/sql-dump.ts';
 import { noParameters } from '../../protocol/parameters.ts';
 import { yieldIfSliceExpired } from '../../runtime/slices/time-slice.ts';
-import { singleQuotedForDump } from '../../statistics/explain/single-quoted.ts';
+import { singleQuotedForDump } from '../../schema/single-quoted.ts';
 import { ClientSession } from '../forwarding/client-session.ts';
 import { noReader } from '../forwarding/wire-session.ts';
 import { type DatabaseRoutesDependencies, withDatabases } from './database-routes.ts';

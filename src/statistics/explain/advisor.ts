@@ -4,9 +4,14 @@
  * results. The search climbs from one set to a better one by changing a single index.
  */
 import { quotedName } from '../../base/sql-names.ts';
+import {
+  createIndexSql,
+  type Index,
+  type SchemaCopy,
+  type Term,
+} from '../../schema/schema-copy.ts';
 import type { Candidates } from './candidates.ts';
 import { costOf, type IndexUse, type KnownIndex, type PlanCost } from './plan-cost.ts';
-import { createIndexSql, type Index, type SchemaCopy, type Term } from './schema-copy.ts';
 import type { Selectivity } from './selectivity.ts';
 
 /** A set of new indexes, all of which the planner uses, and its rating. */

@@ -2,10 +2,11 @@
  * A partial index, or one on an expression, serves a statement only for certain values. Statements
  * from `dqlited statements` have lost those values, so they are taken from the index instead.
  */
+
+import type { SchemaObject } from '../../schema/schema.ts';
+import type { SchemaCopy } from '../../schema/schema-copy.ts';
+import { flatTokensOf, isLiteral, type Token } from '../../schema/tokens.ts';
 import { costOf } from './plan-cost.ts';
-import type { SchemaObject } from './schema.ts';
-import type { SchemaCopy } from './schema-copy.ts';
-import { flatTokensOf, isLiteral, type Token } from './tokens.ts';
 
 /** A statement in which some parameters have been replaced by values. */
 export interface Assumed {

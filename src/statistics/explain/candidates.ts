@@ -3,8 +3,8 @@
  * wrong. That is harmless, because SQLite's planner judges each of them.
  */
 import { foldedName } from '../../base/sql-names.ts';
-import type { Table, Term } from './schema-copy.ts';
-import type { Token } from './tokens.ts';
+import type { Table, Term } from '../../schema/schema-copy.ts';
+import type { Token } from '../../schema/tokens.ts';
 
 /** The building blocks for the indexes of one table. */
 export interface Candidates {

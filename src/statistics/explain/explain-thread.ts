@@ -2,10 +2,9 @@ import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { internalHint } from '../../base/sql-hints.ts';
-import type { ExplainJob, ExplainOutcome, MeasureRequest, RequoteJob } from './explain-worker.ts';
+import type { Query } from '../../schema/schema.ts';
+import type { ExplainJob, ExplainOutcome, MeasureRequest } from './explain-worker.ts';
 import type { Explanation } from './explanation.ts';
-import type { Query } from './schema.ts';
-import type { Requoted } from './schema-copy.ts';
 
 /** The worker's entry point: TypeScript when running from source, and JavaScript when compiled. */
 const workerEntry = new URL(
@@ -41,16 +40,6 @@ export async function explainOnThread(
     throw signal.aborted ? signal.reason : error;
   } finally {
     await worker.on('error', () => {}).terminate();
-  }
-}
-
-/** Runs `SchemaCopy.requote` on such a thread. */
-export async function requoteOnThread(job: RequoteJob): Promise<Requoted[]> {
-  const worker = new Worker(workerEntry, { name: 'requote', workerData: job });
-  try {
-    return (await once(worker, 'message'))[0];
-  } finally {
-    await worker.terminate();
   }
 }
 

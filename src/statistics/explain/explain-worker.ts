@@ -3,15 +3,14 @@ import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
 import { system } from '../../runtime/native/system.ts';
 import { keepCompiledCode } from '../../runtime/process/compiled-code.ts';
 import { withLateTierUp } from '../../runtime/process/late-tier-up.ts';
+import type { Schema } from '../../schema/schema.ts';
 import type { EngineLimits } from '../../sql/engines/limits.ts';
-import { type EngineName, hasFullEngine, loadEngine } from '../../sql-loader/engine-loader.ts';
+import { type EngineName, loadEngine, richestEngine } from '../../sql-loader/engine-loader.ts';
 import { statementPriority } from '../../sql-loader/statement-priority.ts';
 import { explain } from './explain.ts';
 import type { Explanation } from './explanation.ts';
-import type { Schema } from './schema.ts';
-import { type Requoted, SchemaCopy } from './schema-copy.ts';
 
-// The thread that explains one statement or requotes one schema, in a SQLite instance of its own.
+// The thread that explains one statement, in a SQLite instance of its own.
 
 /** The `workerData` of the thread. */
 export interface ExplainJob {
@@ -23,9 +22,6 @@ export interface ExplainJob {
   readonly heapBytes: number;
   readonly limits?: Partial<Pick<EngineLimits, 'statementBytes'>>;
 }
-
-/** The `workerData` that asks for `SchemaCopy.requote`. The thread sends its result. */
-export type RequoteJob = Omit<ExplainJob, 'sql'>;
 
 /** Asks the parent to run queries. It sends their results, and then sets `answered` to 1. */
 export interface MeasureRequest {
@@ -45,20 +41,16 @@ function measure(queries: readonly string[]): readonly (readonly number[])[] {
   return receiveMessageOnPort(parentPort)?.message;
 }
 
-/** Returns the build with the most virtual tables, which no stub can stand in for. */
-function engineFor({ engine }: RequoteJob): EngineName {
-  return engine ?? (hasFullEngine() ? 'sqlite-full' : 'sqlite-wasm');
-}
-
 function outcomeOf(job: ExplainJob): ExplainOutcome {
   const { heapBytes, limits, schema, sql } = job;
+  const name = job.engine ?? richestEngine();
   let lacksMemory = false;
   const mayGrow = (_: number, sizeBytes: number): boolean => {
     lacksMemory = sizeBytes > heapBytes;
     return !lacksMemory;
   };
   try {
-    const engine = withLateTierUp(() => loadEngine(engineFor(job), { ...limits, mayGrow }))();
+    const engine = withLateTierUp(() => loadEngine(name, { ...limits, mayGrow }))();
     return { explanation: explain(engine, schema, sql, measure) };
   } catch (error) {
     if (lacksMemory) return { problem: 'the statement is too complex to explain', isUsage: false };
@@ -68,21 +60,9 @@ function outcomeOf(job: ExplainJob): ExplainOutcome {
   }
 }
 
-function requoted(job: RequoteJob): Requoted[] {
-  const mayGrow = (_: number, sizeBytes: number): boolean => sizeBytes <= job.heapBytes;
-  try {
-    return new SchemaCopy(loadEngine(engineFor(job), { mayGrow })(), job.schema, false).requote();
-  } catch (error) {
-    // A schema that is too complex to copy stays as it is.
-    if (error instanceof DqliteError) return [];
-    throw error;
-  }
-}
-
-const job: ExplainJob | RequoteJob = workerData;
-// A dump or an import waits for a requoted schema, whereas a plan is never urgent.
-if ('sql' in job) system.setThreadPriority(statementPriority);
-const result = 'sql' in job ? outcomeOf(job) : requoted(job);
+// A plan is never urgent.
+system.setThreadPriority(statementPriority);
+const result = outcomeOf(workerData);
 // The thread is terminated once it has reported.
 if ('explanation' in result) keepCompiledCode();
 parentPort?.postMessage(result);

@@ -2,16 +2,17 @@ import { DqliteError, Failure, UsageError } from '../../base/errors.ts';
 import { mainKeyword, skipExplain } from '../../base/sql-kinds.ts';
 import { foldedName } from '../../base/sql-names.ts';
 import { isSingle } from '../../base/sql-statements.ts';
+import type { PlanStep } from '../../schema/schema.ts';
+import { objectsFor, type Schema, type SchemaObject } from '../../schema/schema.ts';
+import { createIndexSql, type Index, SchemaCopy } from '../../schema/schema-copy.ts';
+import type { Measure } from '../../schema/stubs.ts';
+import { flatTokensOf, isLiteral, type Token } from '../../schema/tokens.ts';
 import type { Engine } from '../../sql/engine.ts';
 import { type Advice, advise } from './advisor.ts';
 import { withAssumedValues } from './assumed-values.ts';
 import { candidatesOf } from './candidates.ts';
-import type { Explanation, PlanStep, Suggestion } from './explanation.ts';
-import { objectsFor, type Schema, type SchemaObject } from './schema.ts';
-import { createIndexSql, type Index, SchemaCopy } from './schema-copy.ts';
+import type { Explanation, Suggestion } from './explanation.ts';
 import { probeOf, selectivityOf } from './selectivity.ts';
-import type { Measure } from './stubs.ts';
-import { flatTokensOf, isLiteral, type Token } from './tokens.ts';
 
 /**
  * The statements that have no query plan. They are not even compiled, because a PRAGMA takes effect

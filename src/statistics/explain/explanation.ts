@@ -1,8 +1,4 @@
-/** A line of `EXPLAIN QUERY PLAN`, with the lines below it. */
-export interface PlanStep {
-  readonly detail: string;
-  readonly steps: readonly PlanStep[];
-}
+import type { PlanStep } from '../../schema/schema.ts';
 
 /** An index that SQLite's planner would use for a statement. */
 export interface Suggestion {

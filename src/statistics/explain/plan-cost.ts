@@ -1,5 +1,5 @@
-import type { PlanStep } from './explanation.ts';
-import type { Index } from './schema-copy.ts';
+import type { PlanStep } from '../../schema/schema.ts';
+import type { Index } from '../../schema/schema-copy.ts';
 import type { Selectivity } from './selectivity.ts';
 
 /** An index that a plan may mention. */

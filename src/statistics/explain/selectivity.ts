@@ -3,9 +3,9 @@
  * unless ANALYZE has told it otherwise, and calls it a search even if all rows match.
  */
 import { foldedName, quotedName } from '../../base/sql-names.ts';
+import type { Table } from '../../schema/schema-copy.ts';
+import type { Token } from '../../schema/tokens.ts';
 import { rowidNameOf } from '../../sql/table-rowid.ts';
-import type { Table } from './schema-copy.ts';
-import type { Token } from './tokens.ts';
 
 /** By table and column, the share of the rows that a search for the most common value matches. */
 export type Selectivity = ReadonlyMap<string, ReadonlyMap<string, number>>;

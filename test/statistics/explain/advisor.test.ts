@@ -3,13 +3,13 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
+import { readSchema, type Schema } from '../../../src/schema/schema.ts';
+import { SchemaCopy } from '../../../src/schema/schema-copy.ts';
+import { flatTokensOf } from '../../../src/schema/tokens.ts';
 import { loadEngine } from '../../../src/sql-loader/engine-loader.ts';
 import { candidatesOf } from '../../../src/statistics/explain/candidates.ts';
 import { explain } from '../../../src/statistics/explain/explain.ts';
 import { type Explanation, planLines } from '../../../src/statistics/explain/explanation.ts';
-import { readSchema, type Schema } from '../../../src/statistics/explain/schema.ts';
-import { SchemaCopy } from '../../../src/statistics/explain/schema-copy.ts';
-import { flatTokensOf } from '../../../src/statistics/explain/tokens.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
 import { isNightly, sampleOf } from '../../support/settings.ts';

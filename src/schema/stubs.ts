@@ -1,7 +1,7 @@
-import { foldedName, quotedName, quotedText } from '../../base/sql-names.ts';
-import { outOfMemory } from '../../sql/connection-errors.ts';
-import type { CoreConnection } from '../../sql/engines/core.ts';
-import { instantiate } from '../../sql/engines/small-modules.ts';
+import { foldedName, quotedName, quotedText } from '../base/sql-names.ts';
+import { outOfMemory } from '../sql/connection-errors.ts';
+import type { CoreConnection } from '../sql/engines/core.ts';
+import { instantiate } from '../sql/engines/small-modules.ts';
 import { flatTokensOf } from './tokens.ts';
 
 /** Runs queries on the real database that return one row of numbers each, or none if they fail. */

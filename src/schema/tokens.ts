@@ -1,5 +1,5 @@
-import { SqlLexer, type TokenKind } from '../../base/sql-lexer.ts';
-import { foldedName } from '../../base/sql-names.ts';
+import { SqlLexer, type TokenKind } from '../base/sql-lexer.ts';
+import { foldedName } from '../base/sql-names.ts';
 
 /** A token other than whitespace or a comment. */
 export interface Token {

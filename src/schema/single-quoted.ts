@@ -1,10 +1,15 @@
-import { SerialQueue } from '../../base/serial-queue.ts';
-import { hasKeyword } from '../../base/sql-kinds.ts';
-import { requoteOnThread } from './explain-thread.ts';
+import { once } from 'node:events';
+import { Worker } from 'node:worker_threads';
+import { SerialQueue } from '../base/serial-queue.ts';
+import { hasKeyword } from '../base/sql-kinds.ts';
 import { allowsQuotedStrings, type Query, readObjects, type SchemaObject } from './schema.ts';
+import type { Requoted } from './schema-copy.ts';
 
-/** The size to which the thread's SQLite may grow. */
-const heapBytes = 64 * 1024 ** 2;
+/** The worker's entry point: TypeScript when running from source, and JavaScript when compiled. */
+const workerEntry = new URL(
+  import.meta.url.endsWith('.ts') ? './requote-worker.ts' : './requote-worker.cjs',
+  import.meta.url,
+);
 /** Callers take turns, so that together they use no more than one thread and its memory. */
 const queue = new SerialQueue();
 
@@ -29,14 +34,22 @@ export async function singleQuoted(
 ): Promise<Map<string, string>> {
   const candidates = objects.filter((object) => wanted(object) && mayHaveQuotedStrings(object));
   if (candidates.length === 0) return new Map();
-  const schema = { objects, statistics: [] };
-  const rewritten = await queue.run(() => requoteOnThread({ schema, heapBytes }));
+  const rewritten = await queue.run(() => requoteOnThread(objects));
   return new Map(
     candidates.flatMap(({ name, sql, type }) => {
       const found = rewritten.find((one) => one.type === type && one.name === name);
       return found === undefined ? [] : [[sql, found.sql]];
     }),
   );
+}
+
+async function requoteOnThread(objects: readonly SchemaObject[]): Promise<Requoted[]> {
+  const worker = new Worker(workerEntry, { name: 'requote', workerData: objects });
+  try {
+    return (await once(worker, 'message'))[0];
+  } finally {
+    await worker.terminate();
+  }
 }
 
 /**

@@ -1,13 +1,12 @@
 import { randomUUID } from 'node:crypto';
-import { assert } from '../../base/assert.ts';
-import { DqliteError } from '../../base/errors.ts';
-import { foldedName, quotedName } from '../../base/sql-names.ts';
-import { SqliteConnection } from '../../sql/connection.ts';
-import type { Engine } from '../../sql/engine.ts';
-import { ownRows, runOwn, type SqlValue } from '../../sql/own-sql.ts';
-import { scratchDatabase } from '../../sql/schema-queries.ts';
-import type { PlanStep } from './explanation.ts';
-import type { Schema, SchemaObject } from './schema.ts';
+import { assert } from '../base/assert.ts';
+import { DqliteError } from '../base/errors.ts';
+import { foldedName, quotedName } from '../base/sql-names.ts';
+import { SqliteConnection } from '../sql/connection.ts';
+import type { Engine } from '../sql/engine.ts';
+import { ownRows, runOwn, type SqlValue } from '../sql/own-sql.ts';
+import { scratchDatabase } from '../sql/schema-queries.ts';
+import type { PlanStep, Schema, SchemaObject } from './schema.ts';
 import { type Measure, Stubs } from './stubs.ts';
 
 /** One column or expression of an index. */

@@ -1,6 +1,6 @@
 import t from 'tap';
-import { loadEngine } from '../../../src/sql-loader/engine-loader.ts';
-import { SchemaCopy } from '../../../src/statistics/explain/schema-copy.ts';
+import { SchemaCopy } from '../../src/schema/schema-copy.ts';
+import { loadEngine } from '../../src/sql-loader/engine-loader.ts';
 
 t.test('a view that does not survive the rewriting does not prevent that of others', async (t) => {
   const objects = [

@@ -1,6 +1,6 @@
-import { internalHint } from '../../base/sql-hints.ts';
-import { foldedName } from '../../base/sql-names.ts';
-import type { Value } from '../../protocol/values.ts';
+import { internalHint } from '../base/sql-hints.ts';
+import { foldedName } from '../base/sql-names.ts';
+import type { Value } from '../protocol/values.ts';
 import { flatTokensOf, type Token } from './tokens.ts';
 
 /** A row of `sqlite_schema`. */
@@ -18,6 +18,12 @@ export interface Schema {
   readonly statistics: readonly (readonly string[])[];
   /** False if a double-quoted name that matches no column is an error. */
   readonly allowsQuotedStrings?: boolean;
+}
+
+/** A line of `EXPLAIN QUERY PLAN`, with the lines below it. */
+export interface PlanStep {
+  readonly detail: string;
+  readonly steps: readonly PlanStep[];
 }
 
 /** Runs a query on the database, and calls `onRow` with each row. */
