@@ -5,7 +5,7 @@
  * `DATABASE_MB=500 CHANGED_PERCENT=1 node --import=tsx bench/catch-up.ts`
  */
 import t from 'tap';
-import { connect } from '../packages/client/src/database.ts';
+import { connect } from '../src/client/database.ts';
 import { dumpHash } from '../test/support/dump-hash.ts';
 import { numberSetting } from '../test/support/settings.ts';
 import { TestCluster } from '../test/support/test-cluster.ts';

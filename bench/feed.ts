@@ -17,7 +17,7 @@ import { tmpdir } from 'node:os';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { connect, type Database } from '../packages/client/src/index.ts';
+import { connect, type Database } from '../src/client/index.ts';
 import { dqlited } from '../test/support/command-line.ts';
 import { program } from '../test/support/daemon.ts';
 import type { ServerProcess } from '../test/support/server-process.ts';

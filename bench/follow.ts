@@ -8,7 +8,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { setTimeout as sleep, setImmediate as turn } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { connect } from '../packages/client/src/index.ts';
+import { connect } from '../src/client/index.ts';
 import { directoryUntilExit, program } from '../test/support/daemon.ts';
 import { type ServerProcess, startServer } from '../test/support/server-process.ts';
 import { TestCluster } from '../test/support/test-cluster.ts';

@@ -17,7 +17,7 @@ import { createConnection } from 'node:net';
 import { tmpdir } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { connect, type Database } from '../packages/client/src/index.ts';
+import { connect, type Database } from '../src/client/index.ts';
 import type { ServerProcess } from '../test/support/server-process.ts';
 import { metricOf } from '../test/support/subscriber.ts';
 import { until } from '../test/support/until.ts';

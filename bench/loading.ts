@@ -12,7 +12,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs, promisify } from 'node:util';
-import { connect } from '../packages/client/src/index.ts';
+import { connect } from '../src/client/index.ts';
 import { directoryUntilExit, program, startDaemon } from '../test/support/daemon.ts';
 import { table } from './lib/comparison/table.ts';
 import { buildIn } from './lib/regress/builds.ts';

@@ -5,7 +5,7 @@
  * Usage: node --import=tsx bench/migrate-each.ts [TENANTS]
  */
 import { createHash } from 'node:crypto';
-import type { Database } from '../packages/client/src/index.ts';
+import type { Database } from '../src/client/index.ts';
 import { builtDqlited } from '../test/support/built-program.ts';
 import { directoryUntilExit } from '../test/support/daemon.ts';
 import { tenantSite } from '../test/support/tenant-site.ts';

@@ -13,7 +13,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { connect } from '../packages/client/src/index.ts';
+import { connect } from '../src/client/index.ts';
 import { builtRelease } from '../test/support/built-release.ts';
 import { directoryUntilExit, program } from '../test/support/daemon.ts';
 import { FaultyProxy } from '../test/support/faulty-proxy.ts';

@@ -7,7 +7,7 @@ import { mkdtempSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { connect } from '../packages/client/src/index.ts';
+import { connect } from '../src/client/index.ts';
 import { TestAuthority } from '../test/support/certificates.ts';
 import { directoryUntilExit } from '../test/support/daemon.ts';
 import { spreadOf } from './lib/comparison/report.ts';

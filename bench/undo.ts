@@ -13,7 +13,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs, promisify } from 'node:util';
-import { connect } from '../packages/client/src/database.ts';
+import { connect } from '../src/client/database.ts';
 import { program } from '../test/support/daemon.ts';
 import { spreadOf } from './lib/comparison/report.ts';
 import { number, table } from './lib/comparison/table.ts';

@@ -8,7 +8,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { connect } from '../packages/client/src/index.ts';
+import { connect } from '../src/client/index.ts';
 import { askControl } from '../src/observe/control.ts';
 import { allWell } from '../test/support/acknowledgements.ts';
 import { directoryUntilExit, startDaemon } from '../test/support/daemon.ts';

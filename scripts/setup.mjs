@@ -126,11 +126,10 @@ const builders = [
 /** The step that compiles src/ to dist/js/. */
 function build(root) {
   const stamp = join(root, 'dist', '.stamp');
-  const directories = ['src', 'packages/client/src'].map((path) => join(root, path));
   const settings = ['tsconfig.json', ...builders.map((name) => `scripts/${name}`)].map((path) =>
     join(root, path),
   );
-  const state = () => digest([...directories.flatMap(filesBelow), ...settings].map(fileStamp));
+  const state = () => digest([...filesBelow(join(root, 'src')), ...settings].map(fileStamp));
   return {
     isCurrent: () => read(stamp) === state(),
     async run() {

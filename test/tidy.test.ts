@@ -183,6 +183,9 @@ const code = ['src', 'packages', 'test', 'scripts', 'bench']
   .flatMap(filesUnder)
   .filter((path) => /\.(tsx?|mjs)$/.test(path));
 
+/** Matches lazy imports too. */
+const anyImport = /(?:from |import[ (])'(\.[^']+)'/g;
+
 /** Returns the repository files that a file imports. */
 function importsOf(path: string, pattern = /(?:from|import) '(\.[^']+)'/g): string[] {
   return [...read(path).matchAll(pattern)].map(([, target = '']) =>
@@ -210,7 +213,7 @@ t.test('the core reaches no optional feature, not even lazily or through other m
   const chains = new Map(sources.filter((path) => core.test(path)).map((path) => [path, path]));
   const wrong: string[] = [];
   for (const [path, chain] of chains) {
-    for (const to of importsOf(path, /(?:from |import[ (])'(\.[^']+)'/g)) {
+    for (const to of importsOf(path, anyImport)) {
       if (isOptional(to)) wrong.push(`${chain} -> ${to}`);
       else if (!chains.has(to)) chains.set(to, `${chain} -> ${to}`);
     }
@@ -297,13 +300,21 @@ t.test('the server uses the client through one entry point', (t) => {
   // These use the public API, as any application does.
   const applications = /^src\/(embedded|testing|cli\/demo)\//;
   const wrong = sources
-    .filter((path) => path.startsWith('src/'))
+    .filter((path) => path.startsWith('src/') && moduleOf(path) !== 'client')
     .flatMap((path) =>
-      [...read(path).matchAll(/'[./]+packages\/client\/src\/([^']+)'/g)]
-        .filter(([, file]) => file !== 'internal.ts')
-        .filter(([, file]) => file !== 'index.ts' || !applications.test(path))
-        .map(([, file]) => `${path} -> ${file}`),
+      importsOf(path, anyImport)
+        .filter((to) => moduleOf(to) === 'client' && to !== 'src/client/internal.ts')
+        .filter((to) => to !== 'src/client/index.ts' || !applications.test(path))
+        .map((to) => `${path} -> ${to}`),
     );
+  t.strictSame(wrong, []);
+  t.end();
+});
+
+t.test('the packages depend on src/, and never the reverse', (t) => {
+  const wrong = sources
+    .filter((path) => path.startsWith('src/'))
+    .filter((path) => importsOf(path, anyImport).some((to) => to.startsWith('packages/')));
   t.strictSame(wrong, []);
   t.end();
 });
@@ -376,7 +387,7 @@ t.test(
   'the server has no private getters, because V8 leaves optimized code for each of them',
   (t) => {
     const wrong = sources.filter(
-      (path) => path.startsWith('src/') && /\bget #\w+\(/.test(read(path)),
+      (path) => /^src\/(?!client\/)/.test(path) && /\bget #\w+\(/.test(read(path)),
     );
     t.strictSame(wrong, []);
     t.end();

@@ -30,7 +30,7 @@ const withoutTexts = {
 async function buildModule(file, format) {
   const { metafile } = await build({
     absWorkingDir: root,
-    entryPoints: ['packages/client/src/index.ts'],
+    entryPoints: ['src/client/index.ts'],
     outfile: join(dist, file),
     bundle: true,
     platform: 'node',

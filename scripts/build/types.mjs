@@ -15,7 +15,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url));
  * `testing` under these names, whereas `kysely` is a separate package.
  */
 const modules = {
-  client: 'packages/client/src/index',
+  client: 'src/client/index',
   server: 'src/embedded/index',
   testing: 'src/testing/index',
   kysely: 'packages/kysely/src/index',

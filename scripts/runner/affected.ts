@@ -28,6 +28,7 @@ const maxTestsOfCommand = 15;
 /** The suites that test the code under each path through real servers. */
 const suitesOf: Record<string, string> = {
   'packages/client/': 'docs',
+  'src/client/': 'docs',
   'src/cluster/': 'failover membership mixed network recovery',
   'src/frontends/dqlite/': 'compat hostile',
   'src/frontends/relay/': 'relay',

@@ -1,5 +1,5 @@
-import { fetchSettings } from '../../packages/client/src/internal.ts';
 import { Failure, UsageError } from '../base/errors.ts';
+import { fetchSettings } from '../client/internal.ts';
 import { settingsFormats } from '../protocol/database-settings.ts';
 import { isServerError } from '../wire/client-error.ts';
 import { isUnknownRequest } from '../wire/queries/cluster.ts';

@@ -1,11 +1,11 @@
+import { errorTable, Failure, isCorruptionCode, UsageError } from '../base/errors.ts';
 import {
   DatabaseConnection,
   fetchFinalTotals,
   fetchUsage,
   manage,
   revokeTokens,
-} from '../../packages/client/src/internal.ts';
-import { errorTable, Failure, isCorruptionCode, UsageError } from '../base/errors.ts';
+} from '../client/internal.ts';
 import {
   inheritedValue,
   isLimit,

@@ -1,6 +1,6 @@
-import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { DqliteError, errorTable } from '../base/errors.ts';
 import { anySignal } from '../base/signals.ts';
+import { DatabaseConnection } from '../client/internal.ts';
 import { openFlag } from '../protocol/open-flags.ts';
 import { ClientError } from '../wire/client-error.ts';
 import type { Connection } from '../wire/connection.ts';

@@ -1,5 +1,5 @@
-import { DatabaseConnection, fetchFinalTotals } from '../../packages/client/src/internal.ts';
 import { internalHint } from '../base/sql-hints.ts';
+import { DatabaseConnection, fetchFinalTotals } from '../client/internal.ts';
 import type { UsageTotals } from '../protocol/database-usage.ts';
 import { nameOfText } from '../protocol/kinds.ts';
 import type { LeaderAccess } from './leader-access.ts';

@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { DatabaseConnection } from '../../packages/client/src/internal.ts';
+import { DatabaseConnection } from '../client/internal.ts';
 import { ClientError } from '../wire/client-error.ts';
 import { Connection } from '../wire/connection.ts';
 import type { Dial } from '../wire/socket.ts';

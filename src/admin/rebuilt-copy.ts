@@ -1,6 +1,6 @@
-import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import { Failure } from '../base/errors.ts';
 import { quotedName } from '../base/sql-names.ts';
+import { DatabaseConnection } from '../client/internal.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { importScratchOf } from '../protocol/internal-files.ts';
 import { nameOfText } from '../protocol/kinds.ts';

@@ -1,12 +1,12 @@
+import type { Settings } from '../admin/database-settings.ts';
+import { LeaderAccess } from '../admin/leader-access.ts';
+import { Failure, isExpected } from '../base/errors.ts';
 import {
   type DatabaseConnection,
   effectsOf,
   fetchSettings,
   LeaderPool,
-} from '../../packages/client/src/internal.ts';
-import type { Settings } from '../admin/database-settings.ts';
-import { LeaderAccess } from '../admin/leader-access.ts';
-import { Failure, isExpected } from '../base/errors.ts';
+} from '../client/internal.ts';
 import { ClientError } from '../wire/client-error.ts';
 import { Deadline, signalOf } from '../wire/deadline.ts';
 import { ServerList } from '../wire/leader.ts';

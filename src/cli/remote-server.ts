@@ -1,9 +1,9 @@
 import { type IncomingMessage, request } from 'node:http';
 import type { Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { basicAuthorization } from '../../packages/client/src/internal.ts';
 import { Failure } from '../base/errors.ts';
 import { escaped } from '../base/terminal-text.ts';
+import { basicAuthorization } from '../client/internal.ts';
 import { type OperationRow, Refusal } from '../observe/operation-row.ts';
 import {
   type OperationName,

@@ -1,3 +1,4 @@
+import type { SqlText } from '../base/sql-lexer.ts';
 import {
   DatabaseConnection,
   type Effects,
@@ -8,8 +9,7 @@ import {
   rollBack,
   SessionState,
   shouldRetry,
-} from '../../packages/client/src/internal.ts';
-import type { SqlText } from '../base/sql-lexer.ts';
+} from '../client/internal.ts';
 import type { RowPrinter } from '../formats/row-printers.ts';
 import { largeMessageBytes, smallMessageBytes } from '../protocol/open-flags.ts';
 import type { Value } from '../protocol/values.ts';

@@ -6,6 +6,6 @@
 import { connectTo } from '../runtime/native/endpoints.ts';
 import { useAbstractDial } from '../wire/socket.ts';
 
-export * from '../../packages/client/src/index.ts';
+export * from '../client/index.ts';
 
 useAbstractDial(connectTo);

@@ -1,5 +1,5 @@
 import type { MessagePort } from 'node:worker_threads';
-import type { TlsOptions } from '../../packages/client/src/index.ts';
+import type { TlsOptions } from '../client/index.ts';
 import type { TestNetworkData } from '../runtime/native/test-network.ts';
 import type { LogLine } from './log-line.ts';
 

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { connected, linesOf, type Source } from '../../packages/client/src/internal.ts';
 import { anySignal } from '../base/signals.ts';
+import { connected, linesOf, type Source } from '../client/internal.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { type PagesLine, pageFeedHeartbeatMs, type VersionLine } from '../protocol/page-feed.ts';
 import { ClientError, SubscriptionError } from '../wire/client-error.ts';

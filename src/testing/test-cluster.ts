@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { type ConnectOptions, connect, type Database } from '../../packages/client/src/index.ts';
+import { type ConnectOptions, connect, type Database } from '../client/index.ts';
 import type { ServerSettings } from '../embedded/index.ts';
 import { ClusterDirectory } from './cluster-directory.ts';
 import { freePorts } from './free-ports.ts';

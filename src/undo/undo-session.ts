@@ -1,5 +1,4 @@
 import { randomInt } from 'node:crypto';
-import { DatabaseConnection } from '../../packages/client/src/internal.ts';
 import type { LeaderAccess } from '../admin/leader-access.ts';
 import { LeaderLog } from '../admin/leader-log.ts';
 import { errorTable, Failure } from '../base/errors.ts';
@@ -7,6 +6,7 @@ import type { Index } from '../base/ids.ts';
 import type { SqlValue } from '../changes/diff/change.ts';
 import { SchemaEntry } from '../changes/diff/schema.ts';
 import type { SchemaQueries } from '../changes/diff/table-definition.ts';
+import { DatabaseConnection } from '../client/internal.ts';
 import { SqlError } from '../wire/client-error.ts';
 import type { DropGuard } from './drop-guard.ts';
 import { begin, type ScriptOptions } from './undo-script.ts';

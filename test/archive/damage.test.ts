@@ -2,9 +2,9 @@
 
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
-import { connect } from '../../packages/client/src/database.ts';
 import { openLocation } from '../../src/archive/format/archive-location.ts';
 import { seededRandom } from '../../src/base/random.ts';
+import { connect } from '../../src/client/database.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { isNightly, numberSetting, testSeed } from '../support/settings.ts';

@@ -3,8 +3,8 @@
 import { copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { connect } from '../../packages/client/src/database.ts';
 import { seededRandom } from '../../src/base/random.ts';
+import { connect } from '../../src/client/database.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { dumpHash } from '../support/dump-hash.ts';
 import { numberSetting, testSeed } from '../support/settings.ts';

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import t from 'tap';
-import { connect } from '../../packages/client/src/database.ts';
+import { connect } from '../../src/client/database.ts';
 import { Cluster } from '../../src/wire/queries/cluster.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, program, startDaemon, temporaryDirectory } from '../support/daemon.ts';

@@ -15,7 +15,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { connect } from '../../packages/client/src/database.ts';
+import { connect } from '../../src/client/database.ts';
 import { askControl } from '../../src/observe/control.ts';
 import { checkpointName } from '../../src/storage/directory/file-names.ts';
 import { browserProgram } from '../suites/interop/tools.ts';

@@ -4,11 +4,11 @@ import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } fr
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import t from 'tap';
-import { connect } from '../../packages/client/src/database.ts';
 import { chainAfter } from '../../src/archive/format/chain.ts';
 import { findArchive } from '../../src/archive/format/find-archive.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { bugNotice } from '../../src/cli/failure.ts';
+import { connect } from '../../src/client/database.ts';
 import { encodeFrames } from '../../src/protocol/commands.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';

@@ -1,7 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import t from 'tap';
-import { effectsOf } from '../../packages/client/src/effects.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { firstKeyword, mainKeyword } from '../../src/base/sql-kinds.ts';
 import { mayContain } from '../../src/base/sql-lexer.ts';
@@ -11,6 +10,7 @@ import {
   StatementSplitter,
   statementSpans,
 } from '../../src/base/sql-statements.ts';
+import { effectsOf } from '../../src/client/effects.ts';
 import { numberSetting, testSeed } from '../support/settings.ts';
 
 t.setTimeout(600_000);

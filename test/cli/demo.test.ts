@@ -3,10 +3,10 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import t, { type Test } from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
 import { errorTable } from '../../src/base/errors.ts';
 import { claimPorts } from '../../src/cli/demo/cluster.ts';
 import { DemoLoad, demoDatabase } from '../../src/cli/demo/load.ts';
+import { connect } from '../../src/client/index.ts';
 import { ScriptedServer } from '../client/scripted-server.ts';
 import { daemonFor, program } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';

@@ -3,7 +3,7 @@
 import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
+import { connect } from '../../src/client/index.ts';
 import { noParameters } from '../../src/protocol/parameters.ts';
 import { Connection } from '../../src/wire/connection.ts';
 import { builtDqlited } from '../support/built-program.ts';

@@ -6,9 +6,9 @@ import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
 import { LeaderAccess } from '../../src/admin/leader-access.ts';
 import { loadFile } from '../../src/admin/load.ts';
+import { connect } from '../../src/client/index.ts';
 import { connectTo } from '../../src/runtime/native/endpoints.ts';
 import { findDamage } from '../../src/sqlite-file/find-damage.ts';
 import { builtDqlited } from '../support/built-program.ts';

@@ -2,7 +2,7 @@
 
 import { readdirSync } from 'node:fs';
 import t from 'tap';
-import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
+import { DatabaseConnection } from '../../src/client/database-connection.ts';
 import { Connection } from '../../src/wire/connection.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';

@@ -3,7 +3,7 @@
 import { renameSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { connectCluster } from '../../packages/client/src/index.ts';
+import { connectCluster } from '../../src/client/index.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { type Files, journalOf, prismaLock, writeFolder } from '../support/migration-folders.ts';

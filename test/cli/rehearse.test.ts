@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { connectCluster } from '../../packages/client/src/index.ts';
+import { connectCluster } from '../../src/client/index.ts';
 import { dqlited } from '../support/command-line.ts';
 import { program } from '../support/daemon.ts';
 import { atGate, gate } from '../support/gate.ts';

@@ -4,7 +4,7 @@ import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
+import { connect } from '../../src/client/index.ts';
 import { accessFile } from '../support/access-table.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, program, startDaemon, temporaryDirectory } from '../support/daemon.ts';

@@ -33,7 +33,7 @@ function checkout(t: Test, packages = true): string {
     src: { cli: { 'main.ts': main('one') } },
     tools: {},
   });
-  for (const path of [...modules, 'packages/client/src/index.ts', 'src/archive/store/amazon.ts']) {
+  for (const path of [...modules, 'src/archive/store/amazon.ts']) {
     mkdirSync(join(directory, dirname(path)), { recursive: true });
     writeFileSync(join(directory, path), 'export {};\n');
   }

@@ -3,7 +3,7 @@
 import { cpSync, renameSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
+import { connect } from '../../src/client/index.ts';
 import { hashPassword } from '../../src/security/access/password-hash.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 

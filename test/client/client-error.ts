@@ -1,4 +1,4 @@
-import { ClientError } from '../../packages/client/src/index.ts';
+import { ClientError } from '../../src/client/index.ts';
 
 /**
  * Returns the error of a call that is expected to fail.

@@ -5,7 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import t, { type Test } from 'tap';
-import { connect, type Database } from '../../packages/client/src/index.ts';
+import { connect, type Database } from '../../src/client/index.ts';
 import { hashPassword } from '../../src/security/access/password-hash.ts';
 import { freshForMs, patienceMs } from '../../src/wire/dialing/resolver.ts';
 import { lookupError } from '../../src/wire/dialing/system-lookup.ts';

@@ -1,8 +1,8 @@
 // Plan: shared-servers
 
 import t from 'tap';
-import { effectsOf } from '../../packages/client/src/effects.ts';
-import { connect } from '../../packages/client/src/index.ts';
+import { effectsOf } from '../../src/client/effects.ts';
+import { connect } from '../../src/client/index.ts';
 import { sharedDaemon } from '../support/shared-servers.ts';
 
 /**

@@ -4,7 +4,7 @@
 
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { connect, connectCluster, type Database } from '../../packages/client/src/index.ts';
+import { connect, connectCluster, type Database } from '../../src/client/index.ts';
 import { Caller, ops, siteFlags, tokenFor } from '../security/tenant-site.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { sampleOf } from '../support/settings.ts';

@@ -2,7 +2,7 @@
 
 import { subscribe } from 'node:diagnostics_channel';
 import t from 'tap';
-import type { RequestMessage } from '../../packages/client/src/index.ts';
+import type { RequestMessage } from '../../src/client/index.ts';
 import { packageModule } from '../support/embedded.ts';
 import { numberSetting } from '../support/settings.ts';
 

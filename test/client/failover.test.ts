@@ -2,7 +2,7 @@
 
 import { EventEmitter, once } from 'node:events';
 import t, { type Test } from 'tap';
-import { ClientError, connect, type Database } from '../../packages/client/src/index.ts';
+import { ClientError, connect, type Database } from '../../src/client/index.ts';
 import { nightlyOnly } from '../support/settings.ts';
 import { suspend } from '../support/suspend.ts';
 import { TestCluster } from '../support/test-cluster.ts';

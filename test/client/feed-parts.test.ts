@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import t, { type Test } from 'tap';
-import { Database } from '../../packages/client/src/index.ts';
+import { Database } from '../../src/client/index.ts';
 
 const line = (id: number | undefined, cursor?: string): string => {
   const changes = id === undefined ? [] : [{ table: 't', op: 'insert', key: { id }, new: { id } }];

@@ -1,9 +1,6 @@
 import t from 'tap';
-import { effectsOfText } from '../../packages/client/src/effects.ts';
-import {
-  refuseInTransaction,
-  refuseLastingEffects,
-} from '../../packages/client/src/lasting-effects.ts';
+import { effectsOfText } from '../../src/client/effects.ts';
+import { refuseInTransaction, refuseLastingEffects } from '../../src/client/lasting-effects.ts';
 
 /** Returns the message with which `sql` is rejected, or "fine" if it is allowed. */
 function reason(sql: string, inTransaction: boolean): string {

@@ -1,7 +1,7 @@
 import { connect } from 'node:net';
 import { Duplex } from 'node:stream';
 import t from 'tap';
-import { DatabaseConnection } from '../../packages/client/src/database-connection.ts';
+import { DatabaseConnection } from '../../src/client/database-connection.ts';
 import { Connection } from '../../src/wire/connection.ts';
 import { daemonFor } from '../support/daemon.ts';
 

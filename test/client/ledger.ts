@@ -1,4 +1,4 @@
-import { ClientError } from '../../packages/client/src/index.ts';
+import { ClientError } from '../../src/client/index.ts';
 import { isOutcomeUnknown } from '../support/unknown-outcome.ts';
 
 /** Tracks the outcomes of a program's writes, each of which has a unique number. */

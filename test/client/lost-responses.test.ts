@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { createServer, connect as dial, type Socket } from 'node:net';
 import t, { type Test } from 'tap';
-import { connect, type Database } from '../../packages/client/src/index.ts';
+import { connect, type Database } from '../../src/client/index.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { freePort } from '../support/server-process.ts';
 import { clientErrorOf } from './client-error.ts';

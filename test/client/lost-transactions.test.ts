@@ -1,6 +1,6 @@
 import t from 'tap';
-import { connect, libsqlClient } from '../../packages/client/src/index.ts';
 import { errorTable } from '../../src/base/errors.ts';
+import { connect, libsqlClient } from '../../src/client/index.ts';
 import { ScriptedServer } from './scripted-server.ts';
 
 const insert = 'INSERT INTO t VALUES (1)';

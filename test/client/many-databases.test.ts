@@ -2,7 +2,7 @@
 
 import { generateKeyPairSync } from 'node:crypto';
 import t from 'tap';
-import { connectCluster, signToken } from '../../packages/client/src/index.ts';
+import { connectCluster, signToken } from '../../src/client/index.ts';
 import { daemonFor } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { numberSetting } from '../support/settings.ts';

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { PoolShares } from '../../packages/client/src/pool-share.ts';
+import { PoolShares } from '../../src/client/pool-share.ts';
 import { Deadline } from '../../src/wire/deadline.ts';
 
 /** Starts `count` calls, and returns how many of them got a place at once. */

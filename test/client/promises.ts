@@ -1,4 +1,4 @@
-import { connect, type Database, libsqlClient } from '../../packages/client/src/index.ts';
+import { connect, type Database, libsqlClient } from '../../src/client/index.ts';
 import { Ledger } from './ledger.ts';
 
 /** A workload that runs while leaders are killed. */

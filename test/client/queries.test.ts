@@ -11,7 +11,7 @@ import {
   type RequestMessage,
   SqlError,
   sql,
-} from '../../packages/client/src/index.ts';
+} from '../../src/client/index.ts';
 import { clientErrorOf } from './client-error.ts';
 import { databaseUrl, givenUrl } from './target.ts';
 

@@ -1,8 +1,8 @@
 // Plan: shared-servers
 
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
 import { dumpFiles } from '../../src/admin/dump.ts';
+import { connect } from '../../src/client/index.ts';
 import { sharedDaemon } from '../support/shared-servers.ts';
 import { clientErrorOf } from './client-error.ts';
 

@@ -1,5 +1,5 @@
 import t from 'tap';
-import { ConnectionPool } from '../../packages/client/src/connection-pool.ts';
+import { ConnectionPool } from '../../src/client/connection-pool.ts';
 
 t.test(
   "a connection survives a change of its leader's address, unless its host is gone",

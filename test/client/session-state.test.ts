@@ -2,7 +2,7 @@
 
 import assert from 'node:assert/strict';
 import t from 'tap';
-import { ClientError, connect, libsqlClient } from '../../packages/client/src/index.ts';
+import { ClientError, connect, libsqlClient } from '../../src/client/index.ts';
 import { databaseUrl } from './target.ts';
 
 t.setTimeout(300_000);

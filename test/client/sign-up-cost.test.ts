@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import t from 'tap';
-import { connectCluster } from '../../packages/client/src/index.ts';
+import { connectCluster } from '../../src/client/index.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { numberSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';

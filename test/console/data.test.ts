@@ -2,7 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
+import { connect } from '../../src/client/index.ts';
 import { Cluster } from '../../src/wire/queries/cluster.ts';
 import { Application } from '../run/application.ts';
 import { browserProgram } from '../suites/interop/tools.ts';

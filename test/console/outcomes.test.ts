@@ -3,9 +3,9 @@
 import { readFileSync } from 'node:fs';
 import { strFromU8, unzipSync } from 'fflate';
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
 import { Databases } from '../../src/admin/databases.ts';
 import { LeaderAccess } from '../../src/admin/leader-access.ts';
+import { connect } from '../../src/client/index.ts';
 import { dialWithNode } from '../../src/wire/socket.ts';
 import { browserProgram } from '../suites/interop/tools.ts';
 import { browserFor } from '../support/browser.ts';

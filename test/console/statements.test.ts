@@ -1,9 +1,9 @@
 // Plan: long
 
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
 import { Databases } from '../../src/admin/databases.ts';
 import { LeaderAccess } from '../../src/admin/leader-access.ts';
+import { connect } from '../../src/client/index.ts';
 import { dialWithNode } from '../../src/wire/socket.ts';
 import { shopRows, shopSchema } from '../statistics/explain/shop.ts';
 import { browserProgram } from '../suites/interop/tools.ts';

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
+import { connect } from '../../src/client/index.ts';
 import { browserProgram } from '../suites/interop/tools.ts';
 import { browserFor } from '../support/browser.ts';
 import { temporaryDirectory } from '../support/daemon.ts';

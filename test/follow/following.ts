@@ -2,7 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Test } from 'tap';
-import { connect, type Database, sql } from '../../packages/client/src/index.ts';
+import { connect, type Database, sql } from '../../src/client/index.ts';
 import { dqlited } from '../support/command-line.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { contentOfFile, sqlite } from '../support/native-sqlite.ts';

@@ -4,12 +4,7 @@ import { generateKeyPairSync } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import {
-  connect,
-  connectCluster,
-  type Database,
-  signToken,
-} from '../../packages/client/src/index.ts';
+import { connect, connectCluster, type Database, signToken } from '../../src/client/index.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { execute, statement } from '../support/libsql.ts';
 import { ask, HranaSocket } from '../support/web-client.ts';

@@ -7,7 +7,7 @@ import { Socket } from 'node:net';
 import { join } from 'node:path';
 import { inspect, promisify } from 'node:util';
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
+import { connect } from '../../src/client/index.ts';
 import { ServerLog } from '../../src/observe/server-log.ts';
 import { nodeWarning } from '../../src/runtime/process/node-warnings.ts';
 import { hashPassword } from '../../src/security/access/password-hash.ts';

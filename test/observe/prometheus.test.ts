@@ -5,7 +5,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { parse } from 'yaml';
-import { connect } from '../../packages/client/src/index.ts';
+import { connect } from '../../src/client/index.ts';
 import { prometheusProgram } from '../suites/interop/tools.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { freePort } from '../support/server-process.ts';

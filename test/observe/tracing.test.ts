@@ -3,7 +3,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
+import { connect } from '../../src/client/index.ts';
 import { daemonFor } from '../support/daemon.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';

@@ -6,8 +6,8 @@
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import t, { type Test } from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
 import { type Random, seededRandom } from '../../src/base/random.ts';
+import { connect } from '../../src/client/index.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';

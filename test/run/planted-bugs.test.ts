@@ -88,7 +88,7 @@ const execute = (cwd: string, command: string, ...args: string[]) =>
 async function programWith(t: Test, bug: Plantable): Promise<string> {
   const copy = await temporaryDirectory(t);
   const filter = (path: string) => basename(path) !== 'target';
-  for (const name of ['src', 'packages/client', 'native-aio', 'package.json', 'tsconfig.json'])
+  for (const name of ['src', 'native-aio', 'package.json', 'tsconfig.json'])
     cpSync(join(root, name), join(copy, name), { recursive: true, filter });
   for (const name of ['bin', 'scripts', 'package-lock.json'])
     cpSync(join(root, name), join(copy, name), { recursive: true });

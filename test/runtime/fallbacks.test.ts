@@ -6,7 +6,7 @@ import https from 'node:https';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
+import { connect } from '../../src/client/index.ts';
 import { askControl } from '../../src/observe/control.ts';
 import { fallbacks } from '../../src/runtime/process/fallbacks.ts';
 import { TestAuthority } from '../support/certificates.ts';

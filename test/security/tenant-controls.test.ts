@@ -3,10 +3,10 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { connect, connectCluster } from '../../packages/client/src/index.ts';
-import { manage } from '../../packages/client/src/internal.ts';
 import { seededRandom } from '../../src/base/random.ts';
 import { internalHint } from '../../src/base/sql-hints.ts';
+import { connect, connectCluster } from '../../src/client/index.ts';
+import { manage } from '../../src/client/internal.ts';
 import { auditOf } from '../support/audit.ts';
 import { dqlited } from '../support/command-line.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';

@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import { join } from 'node:path';
 import t from 'tap';
-import { DatabaseConnection } from '../../packages/client/src/internal.ts';
+import { DatabaseConnection } from '../../src/client/internal.ts';
 import type { Request } from '../../src/protocol/requests.ts';
 import type { Connection } from '../../src/wire/connection.ts';
 import { errorLines } from '../support/daemon.ts';

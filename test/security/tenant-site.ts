@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Test } from 'tap';
-import { DatabaseConnection } from '../../packages/client/src/internal.ts';
+import { DatabaseConnection } from '../../src/client/internal.ts';
 import { hashPassword } from '../../src/security/access/password-hash.ts';
 import { Connection } from '../../src/wire/connection.ts';
 import { dialWithLogin, dialWithNode, loginIn } from '../../src/wire/socket.ts';

@@ -4,7 +4,7 @@ import { symlink } from 'node:fs/promises';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
+import { connect } from '../../src/client/index.ts';
 import { Connection } from '../../src/wire/connection.ts';
 import { isUnknownRequest } from '../../src/wire/queries/cluster.ts';
 import { temporaryDirectory } from '../support/daemon.ts';

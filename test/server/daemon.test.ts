@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
+import { connect } from '../../src/client/index.ts';
 import { fewPages } from '../../src/replica/freed-pages.ts';
 import { Cluster } from '../../src/wire/queries/cluster.ts';
 import { dqlited } from '../support/command-line.ts';

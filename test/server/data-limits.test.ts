@@ -1,5 +1,5 @@
 import t from 'tap';
-import { connect, type Database } from '../../packages/client/src/index.ts';
+import { connect, type Database } from '../../src/client/index.ts';
 import { daemonFor } from '../support/daemon.ts';
 
 const insertOf = (rows: number): string =>

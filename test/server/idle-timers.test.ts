@@ -5,7 +5,7 @@ import { get } from 'node:https';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
+import { connect } from '../../src/client/index.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
 import { freePort } from '../support/ports.ts';

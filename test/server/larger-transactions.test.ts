@@ -3,7 +3,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { connect, type Database } from '../../packages/client/src/index.ts';
+import { connect, type Database } from '../../src/client/index.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { nightlyOnly, numberSetting } from '../support/settings.ts';
 import { smallFileSystem } from '../support/small-file-system.ts';

@@ -2,7 +2,7 @@
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import t from 'tap';
-import { connect, connectCluster } from '../../packages/client/src/index.ts';
+import { connect, connectCluster } from '../../src/client/index.ts';
 import { dqlited } from '../support/command-line.ts';
 import { execute, LibsqlStream } from '../support/libsql.ts';
 import { numberSetting, sampleOf } from '../support/settings.ts';

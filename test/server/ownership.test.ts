@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
 import { run } from '../../src/cli/main.ts';
+import { connect } from '../../src/client/index.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 
 /** The user and group ids of "nobody" on most systems. They need not exist. */

@@ -1,7 +1,7 @@
 // Plan: long
 
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
+import { connect } from '../../src/client/index.ts';
 import { daemonFor } from '../support/daemon.ts';
 import { ask } from '../support/web-client.ts';
 

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import t from 'tap';
-import { connect } from '../../packages/client/src/index.ts';
+import { connect } from '../../src/client/index.ts';
 import type { StatementReport } from '../../src/protocol/statement-statistics.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';

@@ -1,5 +1,5 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import type { RequestMessage } from '../../packages/client/src/index.ts';
+import type { RequestMessage } from '../../src/client/index.ts';
 
 /** A statement for a migration, after which `atGate` holds the command. */
 export const gate = "SELECT 'gate';";

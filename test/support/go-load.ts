@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { connect } from '../../packages/client/src/database.ts';
+import { connect } from '../../src/client/database.ts';
 import { goProgram } from '../suites/interop/tools.ts';
 import { Acknowledgements } from './acknowledgements.ts';
 import { outside } from './outside.ts';

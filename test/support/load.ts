@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { connect, type Database } from '../../packages/client/src/database.ts';
+import { connect, type Database } from '../../src/client/database.ts';
 import type { TlsOptions } from '../../src/wire/tls-options.ts';
 import { Acknowledgements } from './acknowledgements.ts';
 import { isNightly } from './settings.ts';

@@ -1,6 +1,6 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { connectCluster } from '../../packages/client/src/index.ts';
+import { connectCluster } from '../../src/client/index.ts';
 import { dialWithNode } from '../../src/wire/socket.ts';
 import { dialWithTls } from '../../src/wire/tls.ts';
 import { TestAuthority } from './certificates.ts';

@@ -5,8 +5,8 @@
  */
 import { setTimeout as pause } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { connect } from '../../packages/client/src/database.ts';
 import { seededRandom } from '../../src/base/random.ts';
+import { connect } from '../../src/client/database.ts';
 
 const clientCount = 8;
 const rowCount = 48;

@@ -2,7 +2,7 @@
 
 import { spawnSync } from 'node:child_process';
 import t from 'tap';
-import { connect } from '../../packages/client/src/database.ts';
+import { connect } from '../../src/client/database.ts';
 import { maxNotedRanges } from '../../src/undo/recording/reuse-note.ts';
 import { dqlited } from '../support/command-line.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';

@@ -9,7 +9,7 @@ import {
   connectCluster,
   type ReservedSession,
   type UsageTotals,
-} from '../../packages/client/src/index.ts';
+} from '../../src/client/index.ts';
 import { askServer } from '../../src/wire/queries/cluster.ts';
 import { dialWithNode } from '../../src/wire/socket.ts';
 import { auditOf } from '../support/audit.ts';

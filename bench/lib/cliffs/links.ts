@@ -1,8 +1,8 @@
 /** One way to run statements for each interface, and for the baselines. */
 import { Agent } from 'node:http';
 import { Agent as SecureAgent } from 'node:https';
-import { connect, type TlsOptions } from '../../../packages/client/src/index.ts';
-import { Sql } from '../../../packages/client/src/sql.ts';
+import { connect, type TlsOptions } from '../../../src/client/index.ts';
+import { Sql } from '../../../src/client/sql.ts';
 import { ask } from '../../../test/support/web-client.ts';
 import { load } from './packages.ts';
 

@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { connect } from '../../../packages/client/src/index.ts';
-import { DatabaseConnection } from '../../../packages/client/src/internal.ts';
+import { connect } from '../../../src/client/index.ts';
+import { DatabaseConnection } from '../../../src/client/internal.ts';
 import { connectTo } from '../../../src/runtime/native/endpoints.ts';
 import { connectToLeader, ServerList } from '../../../src/wire/leader.ts';
 

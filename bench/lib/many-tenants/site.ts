@@ -1,6 +1,6 @@
 /** The clusters under test, and paired measurements of them. */
 import { join } from 'node:path';
-import { type Cluster, connectCluster } from '../../../packages/client/src/index.ts';
+import { type Cluster, connectCluster } from '../../../src/client/index.ts';
 import { daemonCommand, directoryUntilExit } from '../../../test/support/daemon.ts';
 import { TestCluster } from '../../../test/support/test-cluster.ts';
 import { Meter } from '../regress/meter.ts';

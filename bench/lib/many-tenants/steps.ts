@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { connectCluster } from '../../../packages/client/src/index.ts';
+import { connectCluster } from '../../../src/client/index.ts';
 import { directoryUntilExit, program } from '../../../test/support/daemon.ts';
 import { number } from '../comparison/table.ts';
 import { addTemplate } from './sign-up.ts';

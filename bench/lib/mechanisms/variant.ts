@@ -26,14 +26,7 @@ export function patched({ file, from, to }: Patch): string {
 export async function buildVariant(target: string, patches: readonly Patch[]): Promise<void> {
   // The build caches its slowest step by path, so all variants are built in the same place.
   const directory = join(target, '../build');
-  const copied = [
-    'src',
-    'packages/client/src',
-    'bin',
-    'package.json',
-    'package-lock.json',
-    'tsconfig.json',
-  ];
+  const copied = ['src', 'bin', 'package.json', 'package-lock.json', 'tsconfig.json'];
   mkdirSync(directory, { recursive: true });
   for (const path of copied) cpSync(join(root, path), join(directory, path), { recursive: true });
   for (const path of ['node_modules', 'native-aio', 'scripts']) {

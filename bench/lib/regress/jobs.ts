@@ -1,7 +1,7 @@
 /** What a workload is, and the parts from which the rows of workloads.ts are made. */
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { BusyError, type Cluster, connectCluster } from '../../../packages/client/src/index.ts';
+import { BusyError, type Cluster, connectCluster } from '../../../src/client/index.ts';
 import { Subscriber } from '../../../test/support/subscriber.ts';
 import { until } from '../../../test/support/until.ts';
 import { type Link, runEach, type Statement } from '../cliffs/links.ts';

@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { type ServerProcess, startServer } from '../../../test/support/server-process.ts';
 import { dqliteLoad } from '../traffic/load.ts';
 import type { RunningCluster } from './contestant.ts';

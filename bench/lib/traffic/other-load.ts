@@ -2,7 +2,7 @@
  * The background loads for bench/larger-than-memory.ts. When run as a program, this file runs one
  * of them until it is killed.
  */
-import { connect, type Database } from '../../../packages/client/src/index.ts';
+import { connect, type Database } from '../../../src/client/index.ts';
 
 /** Each function runs one operation. `rowCount` is the number of rows in the `data` table. */
 export const otherLoads = {

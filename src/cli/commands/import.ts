@@ -1,9 +1,9 @@
 import { type Command, Option } from 'commander';
-import { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { isExistsError } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
 import { type LoadTarget, loadFile } from '../../admin/load.ts';
 import { UsageError } from '../../base/errors.ts';
+import { DatabaseConnection } from '../../client/internal.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { signalOf } from '../../wire/deadline.ts';
 import { confirmReplacingDatabase, notReplaced, wouldAsk, yesOption } from '../confirm.ts';

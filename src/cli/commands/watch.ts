@@ -1,13 +1,13 @@
 import { type Command, Option } from 'commander';
+import { UsageError } from '../../base/errors.ts';
+import { onlyReads } from '../../base/sql-kinds.ts';
 import {
   type ChangesOptions,
   feedLines,
   resultLines,
   resultTables,
   type Source,
-} from '../../../packages/client/src/internal.ts';
-import { UsageError } from '../../base/errors.ts';
-import { onlyReads } from '../../base/sql-kinds.ts';
+} from '../../client/internal.ts';
 import { connectToLeader, refusedForMs, ServerList } from '../../wire/leader.ts';
 import { HeldOutput } from '../output/held-output.ts';
 import { print, say, type Terminal } from '../output/terminal.ts';

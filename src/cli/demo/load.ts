@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { Database } from '../../../packages/client/src/index.ts';
 import { Failure } from '../../base/errors.ts';
 import { anySignal } from '../../base/signals.ts';
+import { Database } from '../../client/index.ts';
 import { ClientError, type ClientErrorCode } from '../../wire/client-error.ts';
 
 /** The database that the demo's workload writes to. */

@@ -1,5 +1,5 @@
-import type { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { errorTable, Failure } from '../../base/errors.ts';
+import type { DatabaseConnection } from '../../client/internal.ts';
 import { ClientError, SqlError } from '../../wire/client-error.ts';
 import type { NewSession } from '../each-database.ts';
 import { SqlRunner } from '../sql-runner.ts';

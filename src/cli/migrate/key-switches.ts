@@ -1,7 +1,7 @@
-import { effectsOf } from '../../../packages/client/src/internal.ts';
 import { internalHint } from '../../base/sql-hints.ts';
 import { pragmaOf } from '../../base/sql-kinds.ts';
 import { isOn, switchKeysPragma } from '../../base/sql-pragmas.ts';
+import { effectsOf } from '../../client/internal.ts';
 import { schemaChangeOf } from '../../sql/rebuild/schema-log.ts';
 import type { Statement } from '../sql/script-reader.ts';
 

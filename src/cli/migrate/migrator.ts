@@ -1,9 +1,9 @@
-import { effectsOf } from '../../../packages/client/src/internal.ts';
 import type { LeaderAccess } from '../../admin/leader-access.ts';
 import { Failure, isExpected } from '../../base/errors.ts';
 import { parseSize } from '../../base/quantities.ts';
 import { internalHint } from '../../base/sql-hints.ts';
 import { quotedText } from '../../base/sql-names.ts';
+import { effectsOf } from '../../client/internal.ts';
 import { maxFileBytes } from '../../protocol/database-settings.ts';
 import { BusyError, SqlError } from '../../wire/client-error.ts';
 import { pause, signalOf } from '../../wire/deadline.ts';

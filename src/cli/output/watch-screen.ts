@@ -1,11 +1,6 @@
-import type {
-  FeedLine,
-  FeedValue,
-  JsonChange,
-  LiveTable,
-} from '../../../packages/client/src/internal.ts';
 import { escaped } from '../../base/terminal-text.ts';
 import { counted } from '../../base/trace.ts';
+import type { FeedLine, FeedValue, JsonChange, LiveTable } from '../../client/internal.ts';
 import { TablePrinter } from '../../formats/table-printer.ts';
 import { localTimeOfDay } from '../../runtime/process/local-zone.ts';
 import { dim, rowsTo, type Terminal } from './terminal.ts';

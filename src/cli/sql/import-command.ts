@@ -1,6 +1,6 @@
 import { Command, CommanderError } from 'commander';
-import { effectsOf, notExecuted } from '../../../packages/client/src/internal.ts';
 import { UsageError } from '../../base/errors.ts';
+import { effectsOf, notExecuted } from '../../client/internal.ts';
 import { announcingRetries, importTimeoutMs } from '../commands/import.ts';
 import { importTable } from '../table-import/import-table.ts';
 import type { TableOptions } from '../table-import/table.ts';

@@ -2,8 +2,8 @@
 // encoded as parameters, so that the server compiles a few statements and reuses them.
 
 import { isUtf8 } from 'node:buffer';
-import { type Effects, effectsOf } from '../../../packages/client/src/internal.ts';
 import { SqlLexer } from '../../base/sql-lexer.ts';
+import { type Effects, effectsOf } from '../../client/internal.ts';
 import type { Parameters } from '../../protocol/parameters.ts';
 import { valueCode } from '../../protocol/values.ts';
 import { padded, wordBytes } from '../../protocol/words.ts';

@@ -1,4 +1,4 @@
-import type { DatabaseConnection } from '../../../packages/client/src/internal.ts';
+import type { DatabaseConnection } from '../../client/internal.ts';
 import type { BatchWriter } from '../../protocol/batch.ts';
 
 /** A transaction that has sent this much is taken to be a large load. */

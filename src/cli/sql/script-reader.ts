@@ -1,6 +1,6 @@
-import { type Effects, effectsOf } from '../../../packages/client/src/internal.ts';
 import { UsageError } from '../../base/errors.ts';
 import { type StatementSpan, StatementSplitter } from '../../base/sql-statements.ts';
+import { type Effects, effectsOf } from '../../client/internal.ts';
 import { type LiteralRow, LiteralRows } from './literal-rows.ts';
 
 /** A statement of a script. */

@@ -1,5 +1,5 @@
-import type { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { UsageError } from '../../base/errors.ts';
+import type { DatabaseConnection } from '../../client/internal.ts';
 import { shown } from './table.ts';
 
 /** A column of an existing table. */

@@ -1,8 +1,8 @@
-import type { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { isUncertain } from '../../admin/leader-access.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { quotedName } from '../../base/sql-names.ts';
 import { counted } from '../../base/trace.ts';
+import type { DatabaseConnection } from '../../client/internal.ts';
 import { disablePretenuring } from '../../runtime/process/memory-policy/heap-options.ts';
 import { ClientError } from '../../wire/client-error.ts';
 import { errorOfSignal } from '../../wire/deadline.ts';

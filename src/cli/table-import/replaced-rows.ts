@@ -1,5 +1,5 @@
-import type { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { quotedName } from '../../base/sql-names.ts';
+import type { DatabaseConnection } from '../../client/internal.ts';
 import type { Value } from '../../protocol/values.ts';
 
 /**

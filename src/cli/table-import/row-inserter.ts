@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { quotedName } from '../../base/sql-names.ts';
+import type { DatabaseConnection } from '../../client/internal.ts';
 import { BatchWriter } from '../../protocol/batch.ts';
 import { decodeParameters, type Parameters, writeParameter } from '../../protocol/parameters.ts';
 import type { Value } from '../../protocol/values.ts';

@@ -5,7 +5,7 @@ import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import t, { type Test } from 'tap';
-import { connect, Database, SubscriptionError, sql } from '../../../packages/client/src/index.ts';
+import { connect, Database, SubscriptionError, sql } from '../../../src/client/index.ts';
 import { hashPassword } from '../../../src/security/access/password-hash.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { dqlited } from '../../support/command-line.ts';

@@ -2,7 +2,7 @@
 
 import { spawn } from 'node:child_process';
 import t, { type Test } from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { packageModule } from '../../support/embedded.ts';
 import { outside } from '../../support/outside.ts';

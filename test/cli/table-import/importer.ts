@@ -1,9 +1,9 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
-import { DatabaseConnection } from '../../../packages/client/src/database-connection.ts';
 import { isExpected } from '../../../src/base/errors.ts';
 import { importTable } from '../../../src/cli/table-import/import-table.ts';
+import { DatabaseConnection } from '../../../src/client/database-connection.ts';
 import { Connection } from '../../../src/wire/connection.ts';
 import { bufferedText } from '../../support/buffered-text.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';

@@ -8,7 +8,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { request as httpRequest } from 'node:http';
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { Application } from '../../run/application.ts';
 import { program } from '../../support/daemon.ts';
 import { execute, LibsqlStream, post, statement } from '../../support/libsql.ts';

@@ -2,9 +2,9 @@
 
 /** Compares batches with the same statements sent one at a time, and counts their requests. */
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
-import { Sql } from '../../../packages/client/src/sql.ts';
 import { type Random, seededRandom } from '../../../src/base/random.ts';
+import { connect } from '../../../src/client/index.ts';
+import { Sql } from '../../../src/client/sql.ts';
 import { type BatchStatement, batchTables, randomStatement } from '../../support/batches.ts';
 import { daemonFor } from '../../support/daemon.ts';
 import { ask, execute, LibsqlStream, post, statement } from '../../support/libsql.ts';

@@ -1,7 +1,7 @@
 // Plan: long, shared-servers
 
 import t, { type Test } from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { LibsqlStream } from '../../support/libsql.ts';
 import { sharedCluster } from '../../support/shared-servers.ts';
 

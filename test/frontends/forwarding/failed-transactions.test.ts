@@ -4,7 +4,7 @@
  * Tests the rules of docs/guides/transactions.md in the front ends that keep a session for their client.
  */
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { daemonFor } from '../../support/daemon.ts';
 import { ask, execute, LibsqlStream, statement } from '../../support/libsql.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';

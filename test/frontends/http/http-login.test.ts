@@ -3,7 +3,7 @@
 import { type RequestOptions, request } from 'node:https';
 import { join } from 'node:path';
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { hashPassword } from '../../../src/security/access/password-hash.ts';
 import { TestAuthority, type TestCertificate } from '../../support/certificates.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../../support/daemon.ts';

@@ -3,10 +3,10 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
-import { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { listDatabases } from '../../../src/admin/database-list.ts';
 import { Databases } from '../../../src/admin/databases.ts';
 import { LeaderAccess } from '../../../src/admin/leader-access.ts';
+import { DatabaseConnection } from '../../../src/client/internal.ts';
 import { Connection } from '../../../src/wire/connection.ts';
 import { dialWithNode } from '../../../src/wire/socket.ts';
 import { dqlited } from '../../support/command-line.ts';

@@ -4,7 +4,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { shellProgram } from '../../suites/interop/tools.ts';
 import {
   accessFile,

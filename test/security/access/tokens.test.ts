@@ -5,7 +5,7 @@ import { rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { hashPassword } from '../../../src/security/access/password-hash.ts';
 import { readTokenKeys } from '../../../src/security/access/token-keys.ts';
 import { allRoutes } from '../../support/all-routes.ts';

@@ -2,7 +2,7 @@
 
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { dialSocket, dialWithNode } from '../../../src/wire/socket.ts';
 import { dialWithTls } from '../../../src/wire/tls.ts';
 import { allWell } from '../../support/acknowledgements.ts';

@@ -5,7 +5,7 @@ import { type AddressInfo, createConnection, createServer, type Socket } from 'n
 import { join } from 'node:path';
 import { connect as connectWithTls } from 'node:tls';
 import t, { type Test } from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { TestAuthority, type TestCertificate } from '../../support/certificates.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../../support/daemon.ts';

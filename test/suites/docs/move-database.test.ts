@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { delimiter, dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import t from 'tap';
-import { connectCluster } from '../../../packages/client/src/index.ts';
+import { connectCluster } from '../../../src/client/index.ts';
 import { daemonFor, program } from '../../support/daemon.ts';
 import { textSetting } from '../../support/settings.ts';
 import { ask } from '../../support/web-client.ts';

@@ -3,7 +3,7 @@
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { Database } from '../../../packages/client/src/database.ts';
+import { Database } from '../../../src/client/database.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { InjectedDaemon, noStrace } from '../../support/injected-daemon.ts';

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { program } from '../../support/daemon.ts';
 import type { ServerProcess } from '../../support/server-process.ts';

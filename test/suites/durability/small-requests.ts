@@ -1,5 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
-import { connect, type Database } from '../../../packages/client/src/index.ts';
+import { connect, type Database } from '../../../src/client/index.ts';
 import { Acknowledgements } from '../../support/acknowledgements.ts';
 
 const readEveryMs = 10;

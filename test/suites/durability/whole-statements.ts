@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import type { Database } from '../../../packages/client/src/index.ts';
+import type { Database } from '../../../src/client/index.ts';
 import { program } from '../../support/daemon.ts';
 
 const execute = promisify(execFile);

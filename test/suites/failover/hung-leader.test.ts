@@ -1,7 +1,7 @@
 // Plan: long
 
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { Listed, untilThreeVoters } from '../../support/listed.ts';
 import { suspend } from '../../support/suspend.ts';

@@ -1,8 +1,8 @@
 // Plan: long
 
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
 import { seededRandom } from '../../../src/base/random.ts';
+import { connect } from '../../../src/client/index.ts';
 import { directoryPlace, hashOfFile, restoredFiles } from '../../archive/restored.ts';
 import { allWell } from '../../support/acknowledgements.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';

@@ -1,7 +1,7 @@
 // Plan: long
 
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { sqlCommand } from '../../cli/sql-command.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { sampleOf } from '../../support/settings.ts';

@@ -2,7 +2,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
-import { connect } from '../../../packages/client/src/database.ts';
+import { connect } from '../../../src/client/database.ts';
 import { sampleOf } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';

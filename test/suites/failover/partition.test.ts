@@ -1,8 +1,8 @@
 // Plan: long
 
 import t, { type Test } from 'tap';
-import { connect, type Database } from '../../../packages/client/src/database.ts';
-import { DatabaseConnection } from '../../../packages/client/src/database-connection.ts';
+import { connect, type Database } from '../../../src/client/database.ts';
+import { DatabaseConnection } from '../../../src/client/database-connection.ts';
 import { Connection } from '../../../src/wire/connection.ts';
 import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { allWell } from '../../support/acknowledgements.ts';

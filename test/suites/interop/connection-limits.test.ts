@@ -13,7 +13,7 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t from 'tap';
-import { connectCluster } from '../../../packages/client/src/index.ts';
+import { connectCluster } from '../../../src/client/index.ts';
 import { outside } from '../../support/outside.ts';
 import { nightlyOnly, numberSetting, sampleOf } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';

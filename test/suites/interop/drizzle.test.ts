@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import t from 'tap';
-import { connect, libsqlClient } from '../../../packages/client/src/index.ts';
+import { connect, libsqlClient } from '../../../src/client/index.ts';
 import { daemonFor } from '../../support/daemon.ts';
 import { nodePackages } from './tools.ts';
 

@@ -3,8 +3,8 @@
 import { type Generated, Kysely, sql } from 'kysely';
 import { Migrator } from 'kysely/migration';
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
 import { DqliteDialect } from '../../../packages/kysely/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { daemonFor } from '../../support/daemon.ts';
 
 interface Tables {

@@ -17,7 +17,7 @@ t.test(
     const examples = [...page.matchAll(/^```ts\n([\s\S]*?)^```$/gm)].map(([, code = '']) => code);
     t.ok(examples.length > 5);
     const daemon = await daemonFor(t);
-    const client = join(root, 'packages/client/src/index.ts');
+    const client = join(root, 'src/client/index.ts');
     const program = programOf(examples)
       .replaceAll("'@dqlited/client'", `'${client}'`)
       .replaceAll('10.0.0.1:9001,10.0.0.2:9001', daemon.address);

@@ -1,7 +1,7 @@
 // Plan: long, downloads
 
 import t from 'tap';
-import { connect, sql } from '../../../packages/client/src/index.ts';
+import { connect, sql } from '../../../src/client/index.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { cNodeMissing, startCNode } from './c-node.ts';
 

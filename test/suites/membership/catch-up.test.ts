@@ -1,7 +1,7 @@
 // Plan: long
 
 import t from 'tap';
-import { connect } from '../../../packages/client/src/database.ts';
+import { connect } from '../../../src/client/database.ts';
 import { dumpHash } from '../../support/dump-hash.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';

@@ -3,7 +3,7 @@
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { Cluster, reportOf } from '../../../src/wire/queries/cluster.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { Listed } from '../../support/listed.ts';

@@ -1,7 +1,7 @@
 // Plan: long
 
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { numberSetting } from '../../support/settings.ts';

@@ -4,7 +4,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { Connection } from '../../../src/wire/connection.ts';
 import { dialWithNode } from '../../../src/wire/socket.ts';
 import { TestAuthority } from '../../support/certificates.ts';

@@ -2,7 +2,7 @@
 
 import { rm } from 'node:fs/promises';
 import t from 'tap';
-import { Database } from '../../../packages/client/src/database.ts';
+import { Database } from '../../../src/client/database.ts';
 import { Cluster, leaderKnownBy } from '../../../src/wire/queries/cluster.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { lastingPort } from '../../support/server-process.ts';

@@ -3,7 +3,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { allWell } from '../../support/acknowledgements.ts';

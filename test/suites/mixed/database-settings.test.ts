@@ -1,7 +1,7 @@
 // Plan: long
 
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { nightlyOnly } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';

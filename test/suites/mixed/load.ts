@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { connect, type Database } from '../../../packages/client/src/index.ts';
+import { connect, type Database } from '../../../src/client/index.ts';
 import { ClientError } from '../../../src/wire/client-error.ts';
 import { numberSetting } from '../../support/settings.ts';
 import { goProgram } from '../interop/tools.ts';

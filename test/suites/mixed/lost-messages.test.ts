@@ -2,7 +2,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { MixedCluster } from './mixed-cluster.ts';
 

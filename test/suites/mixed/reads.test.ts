@@ -1,7 +1,7 @@
 // Plan: long
 
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { untilAcknowledged } from '../../support/unknown-outcome.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { MixedCluster } from './mixed-cluster.ts';

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { readCluster, readIdentity } from '../../../src/storage/directory/app-files.ts';
 import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { errorLines, temporaryDirectory } from '../../support/daemon.ts';

@@ -3,7 +3,7 @@
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import t, { type Test } from 'tap';
-import { connect, type Database } from '../../../packages/client/src/index.ts';
+import { connect, type Database } from '../../../src/client/index.ts';
 import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { dialWithNode } from '../../../src/wire/socket.ts';
 import { dialWithTls } from '../../../src/wire/tls.ts';

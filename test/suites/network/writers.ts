@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import type { Test } from 'tap';
-import { DatabaseConnection } from '../../../packages/client/src/internal.ts';
+import { DatabaseConnection } from '../../../src/client/internal.ts';
 import { Connection } from '../../../src/wire/connection.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { program, temporaryDirectory } from '../../support/daemon.ts';

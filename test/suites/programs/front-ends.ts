@@ -1,4 +1,4 @@
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { execute } from '../../support/libsql.ts';
 import { SqlConnection, WireFailure } from '../../support/sql-connection.ts';

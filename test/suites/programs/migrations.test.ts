@@ -2,8 +2,8 @@
 
 /** Migrations that an earlier release got wrong, and the setting `foreign-keys`, on a real server. */
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
 import { sentenceOf } from '../../../packages/console/src/events.ts';
+import { connect } from '../../../src/client/index.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor } from '../../support/daemon.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { isDeepStrictEqual as isEqual } from 'node:util';
 import t from 'tap';
-import { connect } from '../../../packages/client/src/index.ts';
+import { connect } from '../../../src/client/index.ts';
 import type { DataFingerprint } from '../../../src/protocol/report.ts';
 import { reportOf } from '../../../src/wire/queries/cluster.ts';
 import { dialWithNode } from '../../../src/wire/socket.ts';

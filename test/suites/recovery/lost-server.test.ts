@@ -1,7 +1,7 @@
 // Plan: long
 
 import t from 'tap';
-import { Database } from '../../../packages/client/src/database.ts';
+import { Database } from '../../../src/client/database.ts';
 import { reportOf } from '../../../src/wire/queries/cluster.ts';
 import { Listed, untilThreeVoters } from '../../support/listed.ts';
 import { nightlyOnly } from '../../support/settings.ts';

@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { connect } from '../../../packages/client/src/database.ts';
+import { connect } from '../../../src/client/database.ts';
 import { asideDirectories } from '../../../src/storage/directory/set-aside.ts';
 import { NodeDisk } from '../../../src/storage/disk/node-disk.ts';
 import { isDelta } from '../../../src/vfs/checkpoint/sql-state-format.ts';

@@ -3,9 +3,9 @@
 import { cp, readFile, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { connect } from '../../../packages/client/src/database.ts';
 import { convertToC } from '../../../src/admin/offline/conversion.ts';
 import { inspectDataDirectory } from '../../../src/admin/offline/inspection.ts';
+import { connect } from '../../../src/client/database.ts';
 import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { ciOnly, nightlyOnly } from '../../support/settings.ts';

@@ -3,8 +3,8 @@
 import { cpSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { DatabaseConnection } from '../../../packages/client/src/internal.ts';
 import { ensureRole } from '../../../src/admin/member-changes.ts';
+import { DatabaseConnection } from '../../../src/client/internal.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import { hashPassword } from '../../../src/security/access/password-hash.ts';
 import { Connection } from '../../../src/wire/connection.ts';

@@ -8,7 +8,7 @@ import { subscribe } from 'node:diagnostics_channel';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
-import type { RequestMessage } from '../../../packages/client/src/index.ts';
+import type { RequestMessage } from '../../../src/client/index.ts';
 import { builtRelease } from '../../support/built-release.ts';
 import { loseMajority } from '../../support/lose-majority.ts';
 import { lastRelease } from '../../support/releases.ts';

@@ -2,7 +2,7 @@
 
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import t from 'tap';
-import type { RequestMessage } from '../../../packages/client/src/index.ts';
+import type { RequestMessage } from '../../../src/client/index.ts';
 import { nightlyOnly, numberSetting, testSeed } from '../../support/settings.ts';
 import { runSeed } from './run-seed.ts';
 

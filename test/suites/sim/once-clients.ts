@@ -1,7 +1,7 @@
-import { ClientError, Database, sql } from '../../../packages/client/src/index.ts';
-import { isInDoubt } from '../../../packages/client/src/outcomes.ts';
 import type { ServerId } from '../../../src/base/ids.ts';
 import type { Random } from '../../../src/base/random.ts';
+import { ClientError, Database, sql } from '../../../src/client/index.ts';
+import { isInDoubt } from '../../../src/client/outcomes.ts';
 import type { Host } from './host.ts';
 import { type ClientOptions, calmThinkMs } from './register-clients.ts';
 import type { Clients } from './service.ts';

@@ -3,7 +3,7 @@ import type { PlantedBug } from './planted-bug.ts';
 /** Bugs in the client library's `exactlyOnce` mode. */
 export const clientBugs: Readonly<Record<string, PlantedBug>> = {
   'a write whose answer was lost is sent again without a question': {
-    file: 'packages/client/src/outcomes.ts',
+    file: 'src/client/outcomes.ts',
     patches: [
       {
         find: "if (value?.type === 'integer') return value.value === 1n;",
@@ -15,7 +15,7 @@ export const clientBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['writes happen once'],
   },
   'a request counts although its client has given it up': {
-    file: 'packages/client/src/outcomes.ts',
+    file: 'src/client/outcomes.ts',
     patches: [
       {
         find: '(SELECT ?2 FROM dqlited_outcomes WHERE writer = ?1 AND number < ?2)',
@@ -27,7 +27,7 @@ export const clientBugs: Readonly<Record<string, PlantedBug>> = {
     violates: ['writes happen once'],
   },
   'a missing record counts as proof that a write was not executed': {
-    file: 'packages/client/src/outcomes.ts',
+    file: 'src/client/outcomes.ts',
     patches: [
       {
         find: "throw new ClientError('protocol', 'the write has no record in the table dqlited_outcomes');",

@@ -10,7 +10,7 @@ import {
   connect,
   connectCluster,
   type Database,
-} from '../../../packages/client/src/index.ts';
+} from '../../../src/client/index.ts';
 import { askControl } from '../../../src/observe/control.ts';
 import type { Status } from '../../../src/observe/status.ts';
 import { settings } from '../../../src/settings/options.ts';

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ClientError, type Cluster } from '../../../packages/client/src/index.ts';
 import { errorTable } from '../../../src/base/error-table.ts';
 import type { Random } from '../../../src/base/random.ts';
+import { ClientError, type Cluster } from '../../../src/client/index.ts';
 import { Ledger } from './ledger.ts';
 import { isCausedByFault } from './servers.ts';
 

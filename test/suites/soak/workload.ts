@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { shopFile, shopSize } from '../../../bench/lib/shop/database.ts';
-import { ClientError, type Database } from '../../../packages/client/src/index.ts';
 import type { Random } from '../../../src/base/random.ts';
+import { ClientError, type Database } from '../../../src/client/index.ts';
 import type { Ledger } from './ledger.ts';
 import { isCausedByFault, type Servers } from './servers.ts';
 import { Turnover } from './turnover.ts';

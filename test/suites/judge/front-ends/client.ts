@@ -1,4 +1,4 @@
-import { ClientError, connect, type Database } from '../../../../packages/client/src/index.ts';
+import { ClientError, connect, type Database } from '../../../../src/client/index.ts';
 import { plain, type Statement } from '../statements.ts';
 import {
   type Failure,
