@@ -212,6 +212,8 @@ function memberOf(
     problem: isBehind ? log.problem : undefined,
     cannotReach: servers
       .filter((other) => unreachable.includes(other.address) && reports.has(other.id))
+      // A C server closes its link on a snapshot that is too large. Its own `problem` says so.
+      .filter(({ id }) => reports.get(id) || !logs.some((one) => one.id === id && one.problem))
       .map((other) => other.address),
   };
 }

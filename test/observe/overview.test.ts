@@ -123,6 +123,17 @@ const cases: readonly {
     advice: [/^10\.0\.0\.3:9001 does not follow: its disk is full/],
   },
   {
+    name: 'the network is not blamed if a C server closes its link on a snapshot',
+    reports: [
+      report(1, { member: { state: 'leader', unreachable: [address(3)] } }),
+      report(2),
+      [3n, null],
+    ],
+    logs: [log(1), log(2), log(3, 'it needs a snapshot')],
+    survives: 0,
+    advice: [/^10\.0\.0\.3:9001 does not follow: it needs a snapshot$/],
+  },
+  {
     name: 'a broken network between two servers is named',
     reports: [
       report(1),
