@@ -16,9 +16,9 @@ const remarkLabel = /^\s*(#(?!\d)|\*|\(\d+ \p{L}+( affected)?\)|\p{L}[\p{L} ]*:(
 /** The number of rows sampled to learn how the table's rows typically begin. */
 const comparedRows = 50;
 
-/** Returns the first non-blank cell. */
+/** Returns the start of the first non-blank cell. A pattern can overflow the stack on all of it. */
 export function labelOf({ cells }: CsvRecord): string {
-  return cells.find((cell) => cell.trim() !== '') ?? '';
+  return cells.find((cell) => cell.trim() !== '')?.slice(0, 1000) ?? '';
 }
 
 /** Returns true if a record starts with a word such as "Total". */

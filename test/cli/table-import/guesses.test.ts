@@ -518,6 +518,11 @@ t.test('two fractions that would become the same number make a file ambiguous', 
   t.match(await rowsOf(file, { dryRun: true }), question);
   t.match(await rowsOf(file, {}, 'CREATE TABLE t(v, w)'), question);
   t.match(await rowsOf(twoColumns(['1,01', '1,1', '1,10'])), /"1,1" and "1,10".*--decimal , /);
+  t.match(
+    await rowsOf(twoColumns(['0.1', '0.10000000000000001'])),
+    /"0.1" and "0.10+1".*--decimal/,
+  );
+  t.match(await rowsOf(twoColumns(['0.29999999999999999', '0.3'])), /and "0.3".*--decimal/);
   const valuesOf = async (...args) => (await load(...args)).rows?.map(([value]) => value);
   const numbers = [250, 250, 250.01, 401.9];
   t.strictSame(await valuesOf(file, { decimal: '.' }), numbers);
@@ -534,6 +539,11 @@ t.test('two fractions that would become the same number make a file ambiguous', 
   const wide = ['v', '1.5', '2.05', '2.50'].map((cell) => `${cell},`.repeat(40));
   const last = ['last', '1.5', '1.01', '1.50'];
   t.match(await rowsOf(wide.map((line, i) => line + last[i]).join('\n')), /in the column last/);
+});
+
+t.test('a row may begin with millions of letters', async (t) => {
+  const { rows } = await load(`a,n\n${'語'.repeat(5_000_000)},1\n`);
+  t.equal(rows[0][0].length, 5_000_000);
 });
 
 t.test('a line that looks like the rows does not become the header', async (t) => {
