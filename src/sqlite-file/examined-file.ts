@@ -18,7 +18,7 @@ import { convertVectorIndexes, removeRandomRowids } from './libsql-file.ts';
 import { type MissingFeature, MissingFeatures } from './missing-features.ts';
 import type { OverlayFile } from './overlay-file.ts';
 import type { OverlaySqlite } from './overlay-sqlite.ts';
-import { describeViolations, violationPattern } from './violations.ts';
+import { describeViolations, violationPattern, withNullsAllowed } from './violations.ts';
 
 /**
  * The size of SQLite's page cache. The integrity check looks up every row in every index, which is
@@ -175,28 +175,33 @@ export class ExaminedFile {
       columns.some(({ name }) => finding.endsWith(` value in ${name}`)) ||
       (virtual.length > 0 && finding.startsWith('unable to validate'));
     const violations = new Set<string>();
-    const firstDamage = (maxFindings: number): string | undefined => {
+    const firstDamage = (maxFindings = usualFindings): string | undefined => {
       this.#database.exec('PRAGMA ignore_check_constraints=ON');
       const check = this.#database.prepare(
         `PRAGMA ${isQuick ? 'quick' : 'integrity'}_check(${maxFindings})`,
       );
-      let count = 0;
+      let [count, damage]: [number, string?] = [0];
       try {
         for (; check.step(); count++) {
           const finding = String(check.get(0));
           if (isHarmless(finding)) continue;
-          if (!violationPattern.test(finding)) return finding;
-          violations.add(finding);
+          if (violationPattern.test(finding)) violations.add(finding);
+          else if (violations.size === 0) return finding;
+          else damage ??= finding;
         }
       } finally {
         check.finalize();
       }
       // Each row may cause findings that are not damage, and these must not hide one that is.
-      return count >= maxFindings && count < 2 ** 31 - 1 ? firstDamage(2 ** 31 - 1) : undefined;
+      return count >= maxFindings && count < 2 ** 31 - 1 ? firstDamage(2 ** 31 - 1) : damage;
     };
     const names = computed.map(({ name }) => name);
     const damage = this.#translatingErrors(() =>
-      withAddedFunctions(this.#sqlite.api, this.#database, names, () => firstDamage(usualFindings)),
+      withAddedFunctions(this.#sqlite.api, this.#database, names, () => {
+        const found = firstDamage();
+        // The check trusts NOT NULL, and so takes two NULLs in a unique index for duplicates.
+        return found && violations.size > 0 ? withNullsAllowed(this.#database, firstDamage) : found;
+      }),
     );
     if (this.#file.hasGap) throw this.#truncatedError();
     if (damage !== undefined) {

@@ -64,10 +64,10 @@ t.test('rows that violate their type fail neither a verification nor a restore',
   const site = await siteFor(t);
   await site.commits(
     'app',
-    `CREATE TABLE t (zip integer); INSERT INTO t VALUES (10115);
-    PRAGMA writable_schema=ON; UPDATE sqlite_schema SET sql = 'CREATE TABLE t (zip text)'`,
+    `CREATE TABLE t (zip integer UNIQUE); INSERT INTO t VALUES (10115), (NULL), (NULL);
+    PRAGMA writable_schema=ON; UPDATE sqlite_schema SET sql = 'CREATE TABLE t (zip text NOT NULL UNIQUE)' WHERE name = 't'`,
   );
-  const warned = { code: 0, err: /rows violate the definition of t.zip \(type\)/ };
+  const warned = { code: 0, err: /rows violate the definition of t.zip \(NOT NULL and type\)/ };
   t.match(await dqlited(['backup', 'verify', ...site.from]), warned);
   const restore = ['restore', ...site.from, '--database', 'app', '--as', 'copy', ...site.servers];
   t.match(await dqlited(restore), warned);

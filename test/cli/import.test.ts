@@ -204,6 +204,54 @@ t.test('rows that violate a type or NOT NULL are imported, with a repair that wo
   t.match(await load('altered', path), { code: 1, err: /is damaged .* REINDEX/ });
 });
 
+t.test('NULLs in a unique index are no duplicates, even if they violate NOT NULL', async (t) => {
+  const path = file('nulls');
+  sqlite(
+    path,
+    `CREATE TABLE u (email text /* n */, known AS (email IS NOT NULL), n);
+    CREATE UNIQUE INDEX by_email ON u (email); CREATE INDEX by_known ON u (known);
+    CREATE INDEX by_n ON u (n, email); INSERT INTO u VALUES (NULL, 1), (NULL, 1), ('a', 2), ('b', 3)`,
+  );
+  redefine(path, '/* n */', "NOT NULL DEFAULT ''''");
+  redefine(path, 'INDEX by_n', 'UNIQUE INDEX by_n');
+  t.equal(await findDamage(path), undefined);
+  const { code, err } = await load('nulls', path);
+  t.equal(code, 0, err);
+  t.match(await sql('nulls', '.schema'), { out: "email text NOT NULL DEFAULT ''" });
+  const repair = /^ {2}.*/m.exec(err)?.[0].replace('<value>', "'none-' || rowid") ?? '';
+  t.match(await sql('nulls', `${repair} PRAGMA integrity_check`), { code: 0, out: /^ok$/m });
+
+  redefine(path, 'INDEX by_known', 'UNIQUE INDEX by_known');
+  t.match(await load('nulls', path), { code: 1, err: /non-unique entry in index by_known/ });
+});
+
+t.test('a repair is printed only if every value converts exactly', async (t) => {
+  const path = file('inexact');
+  sqlite(
+    path,
+    `CREATE TABLE codes (z text /* i */); CREATE TABLE keys (z text /* i */ UNIQUE);
+    CREATE TABLE words (z text /* i */) STRICT; CREATE TABLE large (z text /* r */);
+    CREATE TABLE bytes (z text /* b */) STRICT; CREATE TABLE exact (z real /* t */);
+    INSERT INTO codes VALUES ('01067'), ('250.00'), ('12345678901234567890'), ('10115'), (NULL);
+    INSERT INTO keys VALUES ('007'), ('7'); INSERT INTO words VALUES ('abc'), ('4');
+    INSERT INTO large VALUES ('9007199254740993'), ('1.5'); INSERT INTO bytes VALUES ('x'), (NULL);
+    INSERT INTO exact VALUES (0.1 + 0.2)`,
+  );
+  redefine(path, 'text /* i */', 'integer');
+  redefine(path, 'text /* r */', 'real');
+  redefine(path, 'text /* b */', 'blob');
+  redefine(path, 'real /* t */', 'text');
+  const { code, err } = await load('inexact', path);
+  t.equal(code, 0, err);
+  t.strictSame(err.match(/\d+(?= of the table's rows)/g), ['3', '1', '1', '1', '1']);
+  const { out } = await sql('inexact', err.match(/^ {2}.*/gm)?.join('\n') ?? '');
+  const listed = '01067 250.00 12345678901234567890 007 abc 9007199254740993 x';
+  t.equal(out.match(/^[^z\s-].*/gm)?.join(' '), listed);
+  t.match(await sql('inexact', '.dump'), {
+    out: /^(?=.*'01067')(?=.*'007').*'0.30000000000000004'/s,
+  });
+});
+
 t.test('pages that change on their way replace nothing', async (t) => {
   const proxy = await FaultyProxy.before(t, [daemon.address]);
   proxy.arm({ afterBytes: 100_000, flips: true });

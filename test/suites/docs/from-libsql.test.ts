@@ -20,9 +20,10 @@ const packages = nodePackages(join(root, 'test/suites/interop/http'));
 delete process.env.NODE_EXTRA_CA_CERTS;
 
 const migrations = {
-  '0000_customer': `CREATE TABLE customer (id integer PRIMARY KEY, zip integer);--> statement-breakpoint
-    INSERT INTO customer VALUES (1, 10115);`,
-  '0001_zip': 'ALTER TABLE `customer` ALTER COLUMN "zip" TO "zip" text;',
+  '0000_customer': `CREATE TABLE customer (id integer PRIMARY KEY, zip integer, plan text);--> statement-breakpoint
+    INSERT INTO customer VALUES (1, 10115, 'pro'), (3, NULL, NULL);`,
+  '0001_zip': `ALTER TABLE customer ALTER COLUMN "zip" TO "zip" text;--> statement-breakpoint
+    ALTER TABLE customer ALTER COLUMN "plan" TO "plan" text NOT NULL DEFAULT 'free';`,
   '0002_name': 'ALTER TABLE customer ADD name text;',
 };
 
@@ -72,23 +73,33 @@ t.test(`${page} works as written`, { skip: packages.missing ?? false }, async (t
     `export TOKEN=${token} PATH=${dirname(program)}:${dirname(process.execPath)}:$PATH`,
   );
   writeMigrations(2);
-  await inLibsql('acme', 'SELECT 1');
-  await inLibsql('globex', 'DELETE FROM customer');
+  await inLibsql('acme', 'DELETE FROM customer WHERE id = 3');
+  await inLibsql('globex', 'DELETE FROM customer WHERE id = 1');
 
   const blocks = codeBlocksOf(page);
-  const repair = blocks.find(({ language }) => language === 'sql')?.code.split('\n')[1];
+  const [, , update, zip, plan] =
+    blocks.find((one) => one.language === 'sql')?.code.split('\n') ?? [];
   const checks: [string, (output: string) => unknown][] = [
     ['cert init', () => {}],
     [
       '--dry-run',
       async (output) => {
         t.match(output, /a real run would report: 2 imported\n.*\n2 imported\n$/s);
-        t.match(output, `  ${repair}\n  in acme\n`);
-        await inLibsql('acme', "INSERT INTO customer VALUES (2, '10115')");
+        t.match(output, `  ${zip}\n  in acme\n`);
+        t.match(output, `  BEGIN; ${update} ${plan} COMMIT;\n  in globex\n`);
+        await inLibsql('acme', "INSERT INTO customer VALUES (2, '10115', 'pro')");
       },
     ],
+    ['--rehearse', (output) => t.match(output, /acme +0 +nothing\nglobex +1 +nothing\n/)],
     ['--yes', (output) => t.match(output, /\n1 replaced, 1 unchanged\n.*\n2 unchanged\n$/s)],
-    ['repair.sql', () => writeMigrations(3)],
+    [
+      'repair.sql',
+      async () => {
+        const checked = await type("dqlited sql --each '*' 'PRAGMA integrity_check'");
+        t.match(checked, /acme +ok\nglobex +ok\n/);
+        writeMigrations(3);
+      },
+    ],
     ['app.mjs', (output) => t.equal(output, '[ { id: 1 }, { id: 2 } ]\n')],
     ['migrate', (output) => t.match(output, /up to 0001_zip.sql.*\n2 migrated/)],
   ];
