@@ -31,8 +31,8 @@ const unknownFormatCodes: readonly (number | undefined)[] = [
   errorTable.unrecognizedSchema.wire,
 ];
 
-const countTables =
-  "SELECT count(*) FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\'";
+const hasContent = `SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE name NOT GLOB 'sqlite_*')
+  OR user_version OR application_id FROM pragma_user_version, pragma_application_id`;
 
 /** Thrown if a command names a database that does not exist. */
 export class NoSuchDatabase extends UsageError {}
@@ -251,10 +251,12 @@ export class Databases {
     }
   }
 
-  /** Reports whether a database has tables. One that is too damaged to tell counts as having some. */
-  async hasTables(name: string): Promise<boolean> {
+  /** Reports whether a database is not empty (see `Replaces`), or is too damaged to tell. */
+  async hasContent(name: string): Promise<boolean> {
+    const leader = this.#leader;
+    const ask = () => leader.withDatabase(name, (one) => integerOf(one, hasContent, leader.signal));
     try {
-      return (await this.#leader.withRetries(() => this.#tablesOf(name))) > 0;
+      return (await leader.withRetries(ask)) !== 0n;
     } catch (error) {
       if (isUnreadable(error)) return true;
       throw error;
@@ -268,13 +270,6 @@ export class Databases {
   async #checkNames(from: string, to: string): Promise<void> {
     await this.#checkExists(from);
     if (await this.exists(to)) throw existsAlready(to);
-  }
-
-  #tablesOf(name: string): Promise<number> {
-    const { signal } = this.#leader;
-    return this.#leader.withDatabase(name, async (database) =>
-      Number(await integerOf(database, countTables, signal)),
-    );
   }
 
   /**

@@ -25,7 +25,7 @@ export interface LoadedFile {
   readonly foreignIndexes?: readonly ForeignIndex[];
 }
 
-/** What a load may replace. An empty database is one without tables. */
+/** What a load may replace. An empty database has no schema, user_version or application_id. */
 export type Replaces = keyof typeof loadCondition;
 
 /** The destination of a load, and its progress callback. */

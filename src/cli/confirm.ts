@@ -62,7 +62,7 @@ export async function confirm(
 }
 
 /**
- * Returns what a load may replace. If the database has tables, the user must agree or pass --yes.
+ * Returns what a load may replace. If the database is not empty, the user must agree or pass --yes.
  * @throws UsageError if the user does neither
  */
 export async function confirmReplacingDatabase(
@@ -74,7 +74,7 @@ export async function confirmReplacingDatabase(
   if (options.yes === true) return 'anything';
   const { dial, servers, timeout } = options;
   const leader = new LeaderAccess(servers, dial, signalOf({ timeoutMs: timeout }));
-  if (!(await new Databases(leader).hasTables(database))) return 'empty';
+  if (!(await new Databases(leader).hasContent(database))) return 'empty';
   if (!wouldAsk(terminal, options)) throw notReplaced(database);
   const warning = `This replaces everything in the live database ${database}.`;
   await confirm(terminal, options, { warning, database, declined });
@@ -84,7 +84,7 @@ export async function confirmReplacingDatabase(
 /** Returns the refusal to replace a database without the user's consent. */
 export function notReplaced(database: string): UsageError {
   return new UsageError(
-    `the database "${database}" has tables, so nothing was changed: add --yes to replace everything in it, or choose another name`,
+    `the database "${database}" is not empty, so nothing was changed: add --yes to replace everything in it, or choose another name`,
   );
 }
 

@@ -120,7 +120,7 @@ async function maxDatabases(terminal: Terminal, options: ImportOptions): Promise
   return Number(reply?.value.find(({ name }) => name === 'maxDatabases')?.value ?? Infinity);
 }
 
-/** Loads a file, unless its database equals it, or has tables that the user has not given up. */
+/** Loads a file, unless its database equals it, or has content that the user has not given up. */
 async function settle(
   file: LoadedFile,
   target: Pick<LoadTarget, 'database' | 'leader'>,
@@ -131,10 +131,10 @@ async function settle(
   const replaces = yes ? 'anything' : 'empty';
   const to: LoadTarget = { ...target, isDryRun, replaces, onProgress: () => {} };
   if (exists && (await leader.withRetries(() => equalsFile(file, to)))) return 'unchanged';
-  if (exists && !yes && (await new Databases(leader).hasTables(database))) return 'different';
+  if (exists && !yes && (await new Databases(leader).hasContent(database))) return 'different';
   try {
     const { hasReplaced } = await leader.withRetries(() => loadFile(file, to));
-    return hasReplaced ? 'replaced' : 'imported';
+    return yes && hasReplaced ? 'replaced' : 'imported';
   } catch (error) {
     // Another client has created the database since it was listed.
     if (isExistsError(error) && !exists) return settle(file, target, true, options);

@@ -323,7 +323,7 @@ export const requestTable = {
   load: {
     type: 15,
     schemas: [extensionSchema],
-    doc: 'Uploads pages of an SQLite file, starting at page `first`. When the last of its `pageCount` pages arrives, the file replaces the content of the database in one transaction. `digest` covers all pages sent so far (`src/protocol/pages-digest.ts`), and the server rejects the pages if it does not match. If `onlyNew` is 1, the request fails if the database exists, and if it is 2, if the database has tables. It always fails if the database has been dropped since it was opened. A new database gets the listed `settings`. Without that list, it copies the settings of the database `name`, except the setting `access`.',
+    doc: 'Uploads pages of an SQLite file, starting at page `first`. When the last of its `pageCount` pages arrives, the file replaces the content of the database in one transaction. `digest` covers all pages sent so far (`src/protocol/pages-digest.ts`), and the server rejects the pages if it does not match. If `onlyNew` is 1, the request fails if the database exists, and if it is 2, if the database has a table or a view. It always fails if the database has been dropped since it was opened. A new database gets the listed `settings`. Without that list, it copies the settings of the database `name`, except the setting `access`.',
     fields: {
       database: uint64,
       first: count64,

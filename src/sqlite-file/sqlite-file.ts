@@ -5,6 +5,7 @@ import type { LoadedFile } from '../admin/load.ts';
 import type { SqlFeatures } from '../admin/sql-features.ts';
 import { Failure, UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
+import { Freelist } from '../vfs/freelist.ts';
 import { untilAborted } from '../wire/deadline.ts';
 import type { ExaminationData, ExaminedImage, FromExamination } from './messages.ts';
 import { describeMissing, flagsFor } from './missing-features.ts';
@@ -74,9 +75,14 @@ export async function withSqliteFile<T>(
     sound.catch(() => {});
     async function* pages(): AsyncGenerator<Buffer> {
       const memory = Buffer.allocUnsafe(Math.min(partPages, pageCount) * pageBytes);
+      const one = memory.subarray(0, pageBytes);
+      const page = (n: number) => (opened.read(one, (n - 1) * pageBytes) ? one : undefined);
+      const freelist = Freelist.of({ pageCount, page });
       for (let first = 0; first < pageCount && !examination.hasFailed; first += partPages) {
         const part = memory.subarray(0, (pageCount - first) * pageBytes);
         opened.read(part, first * pageBytes);
+        // The servers present free pages as zeros, and the file must compare equal to that.
+        for (let at = 0; at < partPages; at++) freelist.blank(first + at + 1, part, at * pageBytes);
         yield part;
       }
       await sound;

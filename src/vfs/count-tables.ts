@@ -9,16 +9,16 @@ const schemaRoot = 1;
  * because an SQL connection would parse the whole schema first, which is too slow for listing many
  * databases. A corrupt schema produces a wrong count rather than an error.
  */
-export function countTables(read: ReadPage): number {
+export function countTables(read: ReadPage, types = ['table']): number {
   let count = 0;
   visitRecords(read, schemaRoot, (record) => {
-    if (isTable(record)) count++;
+    if (isCounted(record, types)) count++;
   });
   return count;
 }
 
 /** Checks the first two columns, `type` and `name`. */
-function isTable(record: RecordReader): boolean {
-  if (!record.next() || record.latin1() !== 'table' || !record.next()) return false;
+function isCounted(record: RecordReader, types: readonly string[]): boolean {
+  if (!record.next() || !types.includes(record.latin1()) || !record.next()) return false;
   return record.latin1('sqlite_'.length).toLowerCase() !== 'sqlite_';
 }

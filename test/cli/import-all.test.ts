@@ -1,10 +1,14 @@
 // Plan: long, shared-servers
 
-import { copyFileSync, mkdirSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
+import { LeaderAccess } from '../../src/admin/leader-access.ts';
+import { loadFile } from '../../src/admin/load.ts';
 import { databaseOfFile, fileNameOf } from '../../src/admin/offline/whole-file.ts';
+import { errorTable } from '../../src/base/errors.ts';
 import { nameOfText } from '../../src/protocol/kinds.ts';
+import { connectTo } from '../../src/runtime/native/endpoints.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
@@ -37,7 +41,10 @@ t.test('a directory is imported past a failure, and a second run keeps changes',
     builtDqlited(['import', '-s', address, '--all', directory, '--prefix', 'p-', ...flags]);
   const sql = (name: string, text: string) =>
     dqlited(['sql', '-s', address, name, text, '--format', 'csv']);
-  sqlite(join(directory, 'a%2Fb.db'), table);
+  // Its free pages keep deleted values, which the servers do not show.
+  const freed =
+    'PRAGMA secure_delete=OFF; CREATE TABLE old AS SELECT randomblob(20000); DROP TABLE old';
+  sqlite(join(directory, 'a%2Fb.db'), table, freed);
   sqlite(join(directory, 'small.sqlite'), 'PRAGMA page_size=1024', table);
   // The leader rebuilds this index, so the database's pages are not those of the file.
   sqlite(join(directory, 'indexed.db'), table, "CREATE INDEX i ON t (v REGEXP '1')");
@@ -65,6 +72,40 @@ t.test('a directory is imported past a failure, and a second run keeps changes',
   t.match(await run(), { code: 2, err: /name the same database/ });
 });
 
+t.test('a database without tables is not empty if it has a view or a version', async (t) => {
+  const { address } = await sharedDaemon();
+  const directory = await temporaryDirectory(t);
+  const contents = {
+    view: 'CREATE VIEW v AS SELECT 42',
+    version: 'PRAGMA user_version=9',
+    application: 'PRAGMA application_id=7',
+    emptied: 'CREATE TABLE a (id INTEGER PRIMARY KEY AUTOINCREMENT); DROP TABLE a',
+  };
+  for (const [name, sql] of Object.entries(contents)) {
+    const path = join(directory, `${name}.db`);
+    sqlite(path, table);
+    await dqlited(['sql', '-s', address, name, sql]);
+    if (name === 'emptied') continue;
+    const alone = await dqlited(['import', '-s', address, name, path]);
+    t.match(alone, { code: 2, err: /is not empty/ }, name);
+    const body = readFileSync(path);
+    const put = await fetch(`http://${address}/v1/namespaces/${name}/file`, {
+      method: 'PUT',
+      body,
+    });
+    t.match(await put.text(), 'is not empty', name);
+    if (name !== 'view') continue;
+    const leader = new LeaderAccess([address], connectTo, undefined);
+    const to = { database: name, leader, replaces: 'empty', onProgress: () => {} } as const;
+    const unasked = loadFile({ pageCount: 2, pages: () => [body] }, to);
+    await t.rejects(unasked, { message: errorTable.databaseExists.message }, 'the leader checks');
+  }
+  t.match(await builtDqlited(['import', '-s', address, '--all', directory]), {
+    code: 1,
+    err: /\n1 imported, 3 different\n/,
+  });
+});
+
 t.test('a dry run loads nothing, and meets the refusals of a real run', async (t) => {
   const { address } = await daemonFor(t, ['--max-transaction-pages', '16', '--max-databases', '3']);
   const directory = await temporaryDirectory(t);
@@ -80,7 +121,7 @@ t.test('a dry run loads nothing, and meets the refusals of a real run', async (t
   };
   t.match(await run('--all', directory, '--dry-run'), refusals);
   t.match(await run('x', path('x'), '--dry-run'), { code: 0, err: /^would load 8192 bytes/ });
-  t.match(await run('taken', path('x'), '--dry-run'), { code: 2, err: /has tables/ });
+  t.match(await run('taken', path('x'), '--dry-run'), { code: 2, err: /is not empty/ });
   t.strictSame(await namesOn(address), ['taken']);
   t.match(await run('--all', directory), refusals);
   t.match(await run('z', path('x'), '--dry-run'), { code: 1, err: /--max-databases/ });

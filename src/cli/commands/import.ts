@@ -56,7 +56,7 @@ export function addImportCommand(program: Command, terminal: Terminal): void {
         'load the pages as they are, even if they are corrupt or dqlited cannot parse the schema',
       ).conflicts('table'),
     )
-    .addOption(yesOption('replacing a database that has tables'))
+    .addOption(yesOption('replacing a database that is not empty'))
     .addHelpText(
       'after',
       `

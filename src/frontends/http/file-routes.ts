@@ -95,7 +95,7 @@ async function importFile(exchange: Exchange, deps: FileRoutesDependencies): Pro
         async (file) => {
           warnings = file.warnings(database);
           // The leader checks too, but not if the schema is unreadable.
-          if (replaces === 'empty' && (await databases.hasTables(database)))
+          if (replaces === 'empty' && (await databases.hasContent(database)))
             throw notReplaced(database);
           await databases.load(database, file, replaces).catch((error: unknown) => {
             throw replaces === 'empty' && error instanceof DatabaseExists
@@ -117,7 +117,7 @@ function replacesOf({ query, request }: Exchange): Replaces {
 
 function notReplaced(database: string): DatabaseExists {
   return new DatabaseExists(
-    `the database "${database}" has tables: add ?replace=true to replace everything in it`,
+    `the database "${database}" is not empty: add ?replace=true to replace everything in it`,
   );
 }
 

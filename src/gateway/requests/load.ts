@@ -107,7 +107,7 @@ function* replace(
       throw DqliteError.of('droppedMeanwhile');
     const isInTheWay =
       condition === loadCondition.empty
-        ? countTables((page) => peekAt(database, page, database.head)) > 0
+        ? countTables((page) => peekAt(database, page, database.head), ['table', 'view']) > 0
         : condition === loadCondition.nothing && replica.written;
     if (isInTheWay) throw DqliteError.of('databaseExists');
     const isReplacement = replica.written;
