@@ -65,6 +65,7 @@ t.test('a directory is imported past a failure, and a second run keeps changes',
   });
   t.match(await sql('p-a/b', 'SELECT v FROM t'), { out: /^42\r?$/m });
   t.match(await run('--yes'), { code: 0, err: /\n1 replaced, 3 unchanged\n/ });
+  t.match(await run(), { code: 0, err: /\n4 unchanged\n/ });
   const original = sqlite(join(directory, 'a%2Fb.db'), 'SELECT v FROM t').trim();
   t.match(await sql('p-a/b', 'SELECT v FROM t'), { out: original });
 
