@@ -77,8 +77,8 @@ t.test(`${page} works as written`, { skip: packages.missing ?? false }, async (t
   await inLibsql('globex', 'DELETE FROM customer WHERE id = 1');
 
   const blocks = codeBlocksOf(page);
-  const [, , update, zip, plan] =
-    blocks.find((one) => one.language === 'sql')?.code.split('\n') ?? [];
+  const script = blocks.find((one) => one.language === 'bash')?.code ?? '';
+  const [zip, plan] = script.match(/^(ALTER|BEGIN).*/gm) ?? [];
   const checks: [string, (output: string) => unknown][] = [
     ['cert init', () => {}],
     [
@@ -86,14 +86,14 @@ t.test(`${page} works as written`, { skip: packages.missing ?? false }, async (t
       async (output) => {
         t.match(output, /a real run would report: 2 imported\n.*\n2 imported\n$/s);
         t.match(output, `  ${zip}\n  in acme\n`);
-        t.match(output, `  BEGIN; ${update} ${plan} COMMIT;\n  in globex\n`);
+        t.match(output, `  ${plan}\n  in globex\n`);
         await inLibsql('acme', "INSERT INTO customer VALUES (2, '10115', 'pro')");
       },
     ],
-    ['--rehearse', (output) => t.match(output, /acme +0 +nothing\nglobex +1 +nothing\n/)],
+    ['--rehearse', (output) => t.match(output, /acme +0 +nothing\n.*globex +1 +nothing\n/s)],
     ['--yes', (output) => t.match(output, /\n1 replaced, 1 unchanged\n.*\n2 unchanged\n$/s)],
     [
-      'repair.sql',
+      'repair.sh',
       async () => {
         const checked = await type("dqlited sql --each '*' 'PRAGMA integrity_check'");
         t.match(checked, /acme +ok\nglobex +ok\n/);
