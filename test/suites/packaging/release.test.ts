@@ -19,6 +19,24 @@ t.test('actionlint accepts the workflows', { skip: linter.missing ?? false }, as
   t.equal(status, 0, 'it finds no problem', { stdout, stderr });
 });
 
+t.test('all packages have the same version', async (t) => {
+  const read = (path: string): string => readFileSync(join(options.cwd, path), 'utf8');
+  const patterns = ['package.json', ':(glob)packages/*/package.json', 'native-aio/*package.json'];
+  const manifests = execFileSync('git', ['ls-files', ...patterns], options)
+    .trim()
+    .split('\n');
+  const version = packageVersion();
+  t.ok(manifests.includes('native-aio/package.json'));
+  for (const path of manifests) t.equal(JSON.parse(read(path)).version, version, path);
+  const { packages } = JSON.parse(read('package-lock.json'));
+  for (const path of Object.keys(packages).filter((path) => !path.includes('node_modules'))) {
+    t.equal(packages[path].version, version, `"${path}" in package-lock.json`);
+  }
+  for (const path of ['native-aio/Cargo.toml', 'native-aio/Cargo.lock']) {
+    t.equal(/^name = "native-aio"\nversion = "(.*)"/m.exec(read(path))?.[1], version, path);
+  }
+});
+
 t.test('a tag that differs from the version makes no release', async (t) => {
   t.match(spawnSync('.ci/release', ['v0.0.1'], options), { status: 2, stderr: /needs the tag v/ });
 });
