@@ -1,4 +1,5 @@
 import { loadNativeAddon } from '../../native/addon.ts';
+import { system } from '../../native/system.ts';
 import { maxRetainedBytes, trimGrowthBytes } from './sizes.ts';
 
 /** The least resident memory that this thread has seen since it last trimmed. */
@@ -12,7 +13,7 @@ export function releaseFreeMemory(): void {
 
 /** Like `releaseFreeMemory`, for a busy server, which would soon fault the same pages in again. */
 export function releaseIfGrown(): void {
-  const bytes = process.memoryUsage.rss();
+  const bytes = system.residentBytes();
   smallestBytes = Math.min(smallestBytes, bytes);
   if (bytes - smallestBytes > trimGrowthBytes) releaseFreeMemory();
 }
