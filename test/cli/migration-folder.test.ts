@@ -6,7 +6,7 @@ import type { Migration } from '../../src/cli/migrate/migration-files.ts';
 import { describeIgnored, readMigrationFolder } from '../../src/cli/migrate/migration-folder.ts';
 import { forwardSql, markerToolOf } from '../../src/cli/migrate/migration-markers.ts';
 import { planOf } from '../../src/cli/migrate/migration-plan.ts';
-import { causeOfOrphans } from '../../src/cli/migrate/orphans.ts';
+import { causeOfOrphans, parentEditsOf } from '../../src/cli/migrate/orphans.ts';
 import type { Statement } from '../../src/cli/sql/script-reader.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import {
@@ -411,8 +411,10 @@ t.test('a large file is read again when it runs, and must not have changed', asy
 });
 
 t.test('only a file that can orphan rows has the child tables scanned', async (t) => {
-  const causeIn = async (text: string) =>
-    causeOfOrphans((await plan({ '1_a.sql': text })).pending[0], async () => [['Users']]);
+  const causeIn = async (text: string) => {
+    const [file] = (await plan({ '1_a.sql': text })).pending;
+    return causeOfOrphans(file, await parentEditsOf(file, async () => [['Users']]));
+  };
   for (const text of [
     "DROP TABLE unused; UPDATE users SET name = 'a'; UPDATE users SET name = 'b'",
     'ALTER TABLE unused RENAME TO old; DROP TABLE old; PRAGMA foreign_keys=ON',

@@ -31,7 +31,7 @@ t.test('a cut keeps its versions, and pins only those of the databases that move
   write(written, 3);
   dropped.applyRemote([headerPage(0)]);
   const later = write(add('later'), 2);
-  catalog.replaceBy(new Set([idle, written, dropped, later]), 9);
+  catalog.replaceBy(new Set([idle, written, dropped, later]), 9, [...catalog.replicas.values()]);
   const marks = (cut: Cut) => databases.map((database) => markIn(cut, database));
   const pins = () => [...databases, later].map(({ pinCount }) => pinCount);
   t.strictSame(marks(first), [1, 1, 1, 1]);
