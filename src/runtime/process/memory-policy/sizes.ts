@@ -18,13 +18,13 @@ export function youngGeneration(thread: keyof typeof semiSpaceMib): {
   return { maxYoungGenerationSizeMb: 3 * semiSpaceMib[thread] };
 }
 
-const semiSpaceMib = { main: 8, raft: 4, sql: 4, archive: 2 } as const;
+const semiSpaceMib = { main: 16, raft: 8, sql: 8, archive: 8 } as const;
 
 /** How much garbage the main thread's old generation may gather between collections. */
-export const oldGarbageBytes = 32 * mib;
+export const oldGarbageBytes = 64 * mib;
 
 /** How much a thread's buffers may grow between collections, while those are cheap. V8 allows 64 MiB. */
-export const bufferGarbageBytes = 16 * mib;
+export const bufferGarbageBytes = 48 * mib;
 
 /** The applied log that stays in memory although every follower has it. */
 export const baseLogBytes = 4 * mib;
@@ -39,4 +39,4 @@ export const basePoolBytes = 16 * mib;
 export const maxRetainedBytes = 4 * mib;
 
 /** A busy server returns its free memory whenever it has grown by this much. */
-export const trimGrowthBytes = 16 * mib;
+export const trimGrowthBytes = 64 * mib;
