@@ -245,7 +245,7 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
     );
     t.match(
       await page.getByRole('alert').innerText(),
-      /^Statement 4 of 5, line 4: interrupted\. .*was rolled back/,
+      /^Statement 4 of 5, line 4: (.*: )?interrupted\. .*was rolled back/,
     );
     t.strictSame(await said(), [
       'Line 1: 1 row changed. Committed.',

@@ -134,6 +134,8 @@ t.test('statements in the console', { skip: browserProgram().missing ?? false },
     async function* pages() {
       yield file.subarray(0, 4096);
       await importing.waitFor();
+      // A read renews the leader's lease, without which the import would not get as far as its commit.
+      await database.query('SELECT count(*) FROM sqlite_schema');
       for (const node of [follower, other]) suspend(node.process.processId);
       yield file.subarray(4096);
     }
