@@ -11,7 +11,7 @@ export const around = (opening: string, closing: string): Around => [
   new TextEncoder().encode(closing),
 ];
 
-/** One way to write rows as JSON. */
+/** The punctuation and value encoding of a JSON format for rows. */
 export interface JsonLayout {
   readonly row: readonly [opening: string, closing: string];
   readonly betweenRows: string;

@@ -32,7 +32,7 @@ const stepsPerCheck = 1000;
 /** SQLite's own limit on the findings of an integrity check. */
 const usualFindings = 100;
 
-/** What `singleQuoted` has started a thread for, by the schema's hash. Tenants share a few schemas. */
+/** Caches the results of `singleQuoted` by the schema's hash, since tenants share a few schemas. */
 const requoted = new Map<string, Map<string, string>>();
 
 /** Thrown if SQLite finds that a file is corrupt. */

@@ -13,7 +13,7 @@ export interface Download {
   readonly make: (result: Result) => Promise<Blob>;
 }
 
-/** These flags leave nothing about the CSV file for the import to detect. */
+/** The flags that fully describe a CSV download, so that the import detects nothing. */
 const csvFlags = `--delimiter , --quote '"' --quoted-text --skip 0 --header --decimal . --thousands none --null ''`;
 
 export const downloads: readonly Download[] = [

@@ -19,7 +19,7 @@ export class Audience<Shared> {
   /** The highest log index that readers may send to their clients. */
   publishedIndex = 0;
   readonly #end: () => number;
-  /** These exist only while there are readers, which most feeds lack. */
+  /** The wakers and shared batches exist only while there are readers, which most feeds lack. */
   #wakers: Set<() => void> | undefined;
   #shared: Map<string, Shared> | undefined;
   #shownAt = Number.NEGATIVE_INFINITY;

@@ -56,7 +56,7 @@ export interface IdleWork {
   readonly version?: () => unknown;
 }
 
-/** What a thread tells the policy about itself. */
+/** A thread's options for `governMemory`. */
 export interface ThreadMemory extends Omit<IdleWork, 'after'> {
   /** See `collectEarly`. Set under a low memory limit. */
   readonly garbageBytes?: number | undefined;
