@@ -82,7 +82,7 @@ const imports = {
   schema: 'protocol sql sql-loader',
   'statistics/explain': 'schema protocol runtime/native runtime/process sql sql-loader',
   'sqlite-file':
-    'schema protocol vfs sql sql-extensions admin formats sql-loader wire runtime/process',
+    'schema changes/diff protocol vfs sql sql-extensions admin formats sql-loader wire runtime/process',
   run: 'protocol runtime/native admin wire wire/queries',
   undo: 'undo/recording protocol vfs sql storage archive/format archive/restore archive/lease changes/diff formats client admin runtime/process wire wire/queries',
   follow: 'protocol vfs client wire admin/offline runtime/native runtime/process',

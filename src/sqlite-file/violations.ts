@@ -1,59 +1,142 @@
+import { hash } from 'node:crypto';
 import type { Database } from '@sqlite.org/sqlite-wasm';
-import { quotedName } from '../base/sql-names.ts';
-import { TableText } from '../base/table-text.ts';
+import { quotedName, quotedText } from '../base/sql-names.ts';
+import { declaredColumn, TableText } from '../base/table-text.ts';
+import { affinityOf } from '../changes/diff/affinity.ts';
 
 /** A finding of the integrity check about a value that violates its column's type or NOT NULL. */
 export const violationPattern = /^(NULL|NUMERIC|TEXT|non-[A-Z]+) value in /;
 
 const listTables = "SELECT name, sql FROM sqlite_schema WHERE type = 'table' AND rootpage > 0";
-/** A default cannot replace the NULLs of a column that may have to be unique. */
-const listColumns = `SELECT name, type, hidden, iif(dflt_value LIKE 'null' OR EXISTS (
-  SELECT 1 FROM pragma_index_list(?1) l, pragma_index_info(l.name) i WHERE l."unique" AND i.cid IN (c.cid, -2)
-  ), NULL, dflt_value) FROM pragma_table_xinfo(?1) c`;
+const listUniqueKeys = `SELECT l.name AS "index", cid, coll FROM pragma_index_list(?1) l,
+  pragma_index_xinfo(l.name) WHERE "unique" AND key`;
 
-/** Returns a warning for each table that such findings are about, with a repair if it is lossless. */
+type Column = ReturnType<typeof columnsOf>[number];
+
+/** Returns a warning for each table that such findings are about, with a repair if one works. */
 export function describeViolations(database: Database, findings: ReadonlySet<string>): string[] {
   if (findings.size === 0) return [];
-  return database.selectArrays(listTables).flatMap(([table, sql]) => {
-    const [name, text] = [quotedName(String(table)), new TableText(String(sql))];
-    const rows = database.selectArrays(listColumns, [String(table)]);
-    const columns = rows.map(([column, type, hidden, fallback], at) => {
-      const [label, quoted] = [`${table}.${column}`, quotedName(String(column))];
-      const own = [...findings].filter((one) => one.replace(violationPattern, '') === label);
-      const hasNulls = own.includes(`NULL value in ${label}`);
-      const rules = [hasNulls && 'NOT NULL', own.length > +hasNulls && 'type'].filter(Boolean);
-      return { at, fallback, hasNulls, isGenerated: hidden !== 0, label, quoted, rules, type };
+  return database.selectArrays(listTables).flatMap(([name, sql]) => {
+    const [table, text] = [String(name), new TableText(String(sql))];
+    const columns = columnsOf(database, table, text, findings);
+    const what = columns.flatMap(({ hasMisfits, hasNulls, label }) => {
+      const rules = [hasNulls && 'NOT NULL', hasMisfits && 'type'].filter(Boolean);
+      return rules.length > 0 ? `${label} (${rules.join(' and ')})` : [];
     });
-    const violated = columns.filter(({ rules }) => rules.length > 0);
-    const altered = [...violated, ...columns].find(({ isGenerated }) => !isGenerated);
-    if (violated.length === 0 || altered === undefined) return [];
-    const what = violated.map(({ label, rules }) => `${label} (${rules.join(' and ')})`).join(', ');
-    const warning = `warning: rows violate the definition of ${what}, as libSQL's ALTER COLUMN leaves them. Queries can miss these rows, and updating them can damage an index`;
-    const stored = violated.filter(({ isGenerated }) => !isGenerated);
-    // A value converts exactly if it reads the same afterwards. STRICT never converts to or from a blob.
-    const tests = stored.flatMap(({ quoted, rules, type }) => {
-      const changes = `CAST(${quoted} AS ${quotedName(String(type))}) || '' <> ${quoted} || ''`;
-      const misfits = ` OR typeof(${quoted}) ${type === 'BLOB' ? "NOT IN ('blob', 'null')" : "= 'blob'"}`;
-      return rules.includes('type') ? changes + (text.isStrict ? misfits : '') : [];
-    });
-    const inexact = `FROM ${name} WHERE ${tests.join(' OR ') || 0}`;
-    const count = database.selectValue(`SELECT count(*) ${inexact}`);
-    if (count !== 0)
-      return `${warning}. There is no repair, because the values of ${count} of the table's rows do not convert exactly. To keep them, restore the old type with libSQL's ALTER COLUMN, and import again. This lists them:\n  SELECT * ${inexact};`;
-    // Restating any one column makes the server convert every row and rebuild the table's indexes.
-    const tokens = text.columns[altered.at]?.tokens;
-    const definition = text.sql.slice(tokens?.[0]?.start, tokens?.at(-1)?.end);
-    const alter = `ALTER TABLE ${name} ALTER COLUMN ${altered.quoted} TO ${definition};`;
-    const nulls = stored.filter(({ hasNulls }) => hasNulls);
-    const values = nulls.map(
-      ({ fallback, quoted }) => `${quoted} = coalesce(${quoted}, ${fallback ?? '<value>'})`,
-    );
-    // SQLite takes `IS NULL` to be false for a NOT NULL column, without reading the rows.
-    const where = nulls.map(({ quoted }) => `typeof(${quoted}) = 'null'`).join(' OR ');
-    const update = `UPDATE ${name} SET ${values.join(', ')} WHERE ${where};`;
+    if (what.length === 0) return [];
+    const warning = `warning: rows violate the definition of ${what.join(', ')}, as libSQL's ALTER COLUMN leaves them. Queries can miss these rows, and updating them can damage an index`;
+    const stored = columns.filter(({ isStored }) => isStored);
+    const obstacles = {
+      'do not convert exactly': stored.flatMap((one) =>
+        text.isStrict && one.hasMisfits ? misfitTest(one) : lossTest(one),
+      ),
+      'would become equal in a unique index': collisionTests(database, table, columns),
+    };
+    for (const [reason, tests] of Object.entries(obstacles)) {
+      const rows = `FROM ${quotedName(table)} WHERE ${tests.join(' OR ') || 0}`;
+      const count = database.selectValue(`SELECT count(*) ${rows}`);
+      if (count !== 0)
+        return `${warning}. There is no repair, because the values of ${count} of the table's rows ${reason}. To keep them, restore the old type with libSQL's ALTER COLUMN, and import again. This lists them:\n  SELECT * ${rows};`;
+    }
     const own = ', with your own <value> (in a unique column, an expression that differs by row)';
-    const repair = nulls.length > 0 ? `BEGIN; ${update} ${alter} COMMIT;` : alter;
-    return `${warning}, so first run this SQL on the cluster${nulls.some(({ fallback }) => fallback === null) ? own : ''}:\n  ${repair}`;
+    const needsValue = stored.some(({ fallback, hasNulls }) => hasNulls && fallback === null);
+    return `${warning}, so first run this SQL on the cluster${needsValue ? own : ''}:\n  ${repairOf(table, text, stored)}`;
+  });
+}
+
+function columnsOf(database: Database, table: string, text: TableText, found: ReadonlySet<string>) {
+  const keys = database.selectObjects(listUniqueKeys, [table]).map(({ cid }) => cid);
+  return database.selectObjects('SELECT * FROM pragma_table_xinfo(?)', [table]).map((row, at) => {
+    const [label, tokens] = [`${table}.${row.name}`, text.columns[at]?.tokens ?? []];
+    const own = [...found].filter((one) => one.replace(violationPattern, '') === label);
+    const hasNulls = own.includes(`NULL value in ${label}`);
+    // A default cannot replace the NULLs of a column that may have to be unique. -2 is an expression.
+    const isUnique = row.pk !== 0 || keys.includes(at) || keys.includes(-2);
+    const isFilled = row.notnull === 1 && !isUnique && !/^null$/i.test(String(row.dflt_value));
+    const isAny = text.isStrict && row.type === 'ANY';
+    return {
+      label,
+      quoted: quotedName(String(row.name)),
+      definition: text.sql.slice(tokens[0]?.start, tokens.at(-1)?.end),
+      affinity: isAny ? 'blob' : affinityOf(declaredColumn(tokens).type),
+      fallback: isFilled ? row.dflt_value : null,
+      isStored: row.hidden === 0,
+      hasNulls,
+      hasMisfits: own.length > +hasNulls,
+    };
+  });
+}
+
+/**
+ * Returns SQL that converts a table's rows. It fails without a change on a table with another
+ * definition, or with a value that would read differently, so it is safe on any database.
+ */
+function repairOf(table: string, { sql }: TableText, columns: readonly Column[]): string {
+  const name = quotedName(table);
+  const differs = `name = ${quotedText(table)} AND sha256(sql) <> x'${hash('sha256', sql)}'`;
+  const loses = columns.flatMap(lossTest).join(' OR ');
+  const nulls = columns.filter(({ fallback, hasNulls }) => hasNulls || fallback !== null);
+  const values = nulls.map(
+    ({ fallback, quoted }) => `${quoted} = coalesce(${quoted}, ${fallback ?? '<value>'})`,
+  );
+  // SQLite takes `IS NULL` to be false for a NOT NULL column, without reading the rows.
+  const isNull = nulls.map(({ quoted }) => `typeof(${quoted}) = 'null'`).join(' OR ');
+  // Restating any one column makes the server convert every row and rebuild the table's indexes.
+  const { definition, quoted } = columns.find((one) => !isKey(one)) ?? (columns[0] as Column);
+  const statements = [
+    'BEGIN IMMEDIATE',
+    'CREATE TEMP TABLE repair_guard (n CONSTRAINT "the table differs, or a value would change" CHECK (0))',
+    `INSERT INTO repair_guard SELECT 1 FROM sqlite_schema WHERE ${differs}`,
+    loses && `INSERT INTO repair_guard SELECT 1 FROM ${name} WHERE ${loses}`,
+    'DROP TABLE repair_guard',
+    isNull && `UPDATE ${name} SET ${values.join(', ')} WHERE ${isNull}`,
+    `ALTER TABLE ${name} ALTER COLUMN ${quoted} TO ${definition}`,
+    'COMMIT;',
+  ];
+  return statements.filter(Boolean).join('; ');
+}
+
+/** ALTER COLUMN checks the foreign keys of its column, which other rows may have violated before. */
+function isKey({ definition }: Column): boolean {
+  return /PRIMARY|UNIQUE|REFERENCES/i.test(definition);
+}
+
+/** True for a number, and for a text that a numeric column converts: other texts sort after numbers. */
+const isNumeric = (quoted: string): string => `+${quoted} <= CAST(9e999 AS real)`;
+
+const readsDifferently = ({ affinity, quoted }: Column): string =>
+  `CAST(${quoted} AS ${affinity}) || '' <> ${quoted} || ''`;
+
+/** Tests for a text that would become a number that reads differently. A number's text is exact. */
+function lossTest(column: Column): string[] {
+  const { affinity, quoted } = column;
+  if (affinity === 'text' || affinity === 'blob') return [];
+  // Unlike a CAST, a NUMERIC column also turns large reals into integers.
+  const isLargeReal = ` OR abs(${quoted}) > 1e15 AND ${quoted} LIKE '%.%'`;
+  const changes = readsDifferently(column) + (affinity === 'numeric' ? isLargeReal : '');
+  return [`typeof(${quoted}) = 'text' AND ${isNumeric(quoted)} AND (${changes})`];
+}
+
+/** STRICT refuses what it cannot convert, and never converts to or from a blob. */
+function misfitTest(column: Column): string {
+  const types = column.affinity === 'blob' ? "NOT IN ('blob', 'null')" : "= 'blob'";
+  return `${readsDifferently(column)} OR typeof(${column.quoted}) ${types}`;
+}
+
+/** Tests for the likes of 7 beside '7', in rows that the other columns of a key do not tell apart. */
+function collisionTests(database: Database, table: string, columns: readonly Column[]): string[] {
+  const all = database.selectObjects(listUniqueKeys, [table]);
+  return all.flatMap(({ cid, index }) => {
+    const column = columns[Number(cid)];
+    if (!column?.hasMisfits) return [];
+    const key = all.flatMap((part) => {
+      const { affinity, quoted } = (part.index === index && columns[Number(part.cid)]) || {};
+      if (quoted === undefined) return [];
+      const type = affinity === 'text' ? 'text' : 'numeric';
+      const converted = `iif(${isNumeric(quoted)}, CAST(${quoted} AS ${type}), ${quoted})`;
+      return `${affinity === 'blob' ? quoted : converted} COLLATE ${quotedName(String(part.coll))}`;
+    });
+    return `(${key}) IN (SELECT ${key} FROM ${quotedName(table)} GROUP BY ${key} HAVING count(DISTINCT typeof(${column.quoted})) > 1)`;
   });
 }
 

@@ -252,6 +252,39 @@ t.test('a repair is printed only if every value converts exactly', async (t) => 
   });
 });
 
+t.test("there is no repair if 7 and '7' would meet in a unique index", async (t) => {
+  const path = file('twins');
+  sqlite(
+    path,
+    `CREATE TABLE twins (z /* t */ UNIQUE); INSERT INTO twins VALUES (7), ('7'), (8);
+    CREATE TABLE apart (z /* t */, n, UNIQUE (n, z)); INSERT INTO apart VALUES (7, 1), ('7', 2)`,
+  );
+  redefine(path, '/* t */', 'text');
+  const { err } = await load('twins', path);
+  t.match(err, /twins.z .* 2 of the table's rows would become equal in a unique index/);
+  const script = `${err.match(/^ {2}.*/gm)?.join('\n')} PRAGMA integrity_check(apart)`;
+  t.match(await sql('twins', script), { code: 0, out: /^7\s+7\s.*^ok$/ms });
+});
+
+t.test('a repair changes no value in a database that it was not printed for', async (t) => {
+  const imported = async (name: string, type: string, value: string): Promise<string> => {
+    const table = 'CREATE TABLE t (z text /* z */, n text /* n */)';
+    sqlite(file(name), `${table}; INSERT INTO t VALUES ('7', '${value}')`);
+    redefine(file(name), 'text /* z */', 'integer');
+    redefine(file(name), 'text /* n */', type);
+    return (await load(name, file(name))).err;
+  };
+  const repair = /^ {2}.*/m.exec(await imported('own', 'numeric', '2024-01-31'))?.[0] ?? '';
+  t.match(await sql('own', `${repair} PRAGMA integrity_check`), { code: 0, out: /^ok$/m });
+  const values = ['01067', '1e3', '1.10', ' 7', '12345678901234567890', '1.0e+18'];
+  const others = [...values.map((value) => ['numeric', value]), ['real', '5']];
+  for (const [at, [type = '', value = '']] of others.entries()) {
+    await imported(`other-${at}`, type, value);
+    t.match(await sql(`other-${at}`, repair), { code: 1, err: /a value would change/ }, value);
+    t.match(await sql(`other-${at}`, 'SELECT quote(n) FROM t'), { out: `'${value}'` });
+  }
+});
+
 t.test('pages that change on their way replace nothing', async (t) => {
   const proxy = await FaultyProxy.before(t, [daemon.address]);
   proxy.arm({ afterBytes: 100_000, flips: true });

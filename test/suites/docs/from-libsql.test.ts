@@ -77,23 +77,23 @@ t.test(`${page} works as written`, { skip: packages.missing ?? false }, async (t
   await inLibsql('globex', 'DELETE FROM customer WHERE id = 1');
 
   const blocks = codeBlocksOf(page);
-  const script = blocks.find((one) => one.language === 'bash')?.code ?? '';
-  const [zip, plan] = script.match(/^(ALTER|BEGIN).*/gm) ?? [];
   const checks: [string, (output: string) => unknown][] = [
     ['cert init', () => {}],
     [
       '--dry-run',
       async (output) => {
         t.match(output, /a real run would report: 2 imported\n.*\n2 imported\n$/s);
-        t.match(output, `  ${zip}\n  in acme\n`);
-        t.match(output, `  ${plan}\n  in globex\n`);
+        t.match(output, /^(?=.*customer.zip[^\n]*\n[^\n]*\n {2}in acme\n)(?=.* in globex\n)/s);
+        const repairs = new Set(output.match(/^ {2}BEGIN.*/gm));
+        t.equal(repairs.size, 1, 'databases with the same schema share a repair');
+        write('repair.sql', [...repairs].join('\n'));
         await inLibsql('acme', "INSERT INTO customer VALUES (2, '10115', 'pro')");
       },
     ],
     ['--rehearse', (output) => t.match(output, /acme +0 +nothing\n.*globex +1 +nothing\n/s)],
     ['--yes', (output) => t.match(output, /\n1 replaced, 1 unchanged\n.*\n2 unchanged\n$/s)],
     [
-      'repair.sh',
+      'repair.sql',
       async () => {
         const checked = await type("dqlited sql --each '*' 'PRAGMA integrity_check'");
         t.match(checked, /acme +ok\nglobex +ok\n/);
