@@ -1,19 +1,20 @@
 import { Databases, isExistsError } from '../admin/databases.ts';
 import { LeaderAccess } from '../admin/leader-access.ts';
 import { equalsFile, type LoadedFile, type LoadTarget, loadFile } from '../admin/load.ts';
-import { errorTable, Failure, isExpected } from '../base/errors.ts';
-import { ExaminationThread } from '../sqlite-file/sqlite-file.ts';
+import { Failure, isExpected } from '../base/errors.ts';
+import { pageBytes } from '../protocol/commands.ts';
+import { ExaminationThread, type SqliteFile } from '../sqlite-file/sqlite-file.ts';
 import { ClientError } from '../wire/client-error.ts';
 import { signalOf } from '../wire/deadline.ts';
 import { databaseFilesIn } from './database-files.ts';
+import { DryRunRoom } from './dry-run-room.ts';
 import { leaderFor } from './each-database.ts';
 import { explain } from './failure.ts';
-import { type ImportedFile, type ImportOptions, withImportedFile } from './imported-file.ts';
+import { type ImportOptions, withImportedFile } from './imported-file.ts';
 import { compareNames } from './migrate/migration-names.ts';
 import { groupedBy, someOf } from './migrate/some-of.ts';
 import { StepProgress } from './output/step-progress.ts';
 import { say, type Terminal } from './output/terminal.ts';
-import { firstReply, selectedServers } from './running-server.ts';
 
 /** How many files are in progress at once. Each has a thread with SQLite's page cache. */
 const concurrency = 4;
@@ -37,7 +38,7 @@ export async function importAll(
     say(terminal, `ignored, without an extension like .db: ${someOf(ignored)}`);
   const listed = await new Databases(leaderFor(options)).list();
   const existing = new Set(listed.map(({ name }) => name));
-  let room = dryRun ? (await maxDatabases(terminal, options)) - existing.size : Infinity;
+  const room = dryRun ? await DryRunRoom.of(terminal, options) : undefined;
   const signal = signalOf({ timeoutMs: timeout });
   const results: Outcome[] = [];
   const warnings: Warning[] = [];
@@ -53,11 +54,11 @@ export async function importAll(
       progress.show(`${results.length} of ${files.length} files`);
       const database = prefix + name;
       const exists = existing.has(database);
-      const load = async (file: ImportedFile): Promise<Outcome> => {
-        await file.sound;
+      const load = async (file: SqliteFile): Promise<Outcome> => {
+        const texts = [...file.notes, ...(await file.sound)];
         const outcome = await settle(file, { database, leader }, exists, options);
-        if (!exists && --room < 0) throw new Failure(errorTable.tooManyDatabases.message);
-        const texts = file.warnings?.('the database') ?? [];
+        if (outcome === 'imported' || outcome === 'replaced')
+          room?.take(file.pageCount * pageBytes, exists ? undefined : existing.size);
         if (outcome === 'different') report(`${database} exists, and differs from ${path}`);
         else warnings.push(...texts.map((text) => ({ database, text })));
         return outcome;
@@ -84,40 +85,21 @@ export async function importAll(
     leaders.map((one) => one.reusingConnections(() => work(one, new ExaminationThread()))),
   ).finally(() => progress.end());
   for (const _file of remaining) results.push('not tried');
-  summarize(terminal, results, warnings, dryRun);
-  if (fatal.length > 0) throw fatal[0];
-  const left = results.filter((one) => one === 'different' || one === 'failed').length;
-  const summary = `${left} of ${files.length} files ${dryRun ? 'would not be' : 'were not'} imported`;
-  if (results.includes('different'))
-    throw new Failure(
-      `${summary}: --yes replaces the databases that differ, and loses their changes`,
-    );
-  if (left > 0) throw new Failure(summary);
-}
-
-/** Prints each warning once, with all of its databases, and then counts the outcomes. */
-function summarize(
-  terminal: Terminal,
-  results: Outcome[],
-  warnings: Warning[],
-  isDry: boolean,
-): void {
   for (const [text, group] of groupedBy(warnings, (warning) => warning.text)) {
     const names = group.map(({ database }) => database).sort(compareNames);
     say(terminal, `${text}\n  in ${names.join(' ')}`);
   }
-  const counts = outcomes
-    .filter((outcome) => results.includes(outcome))
-    .map((outcome) => `${results.filter((one) => one === outcome).length} ${outcome}`);
-  const mood = isDry ? 'nothing was loaded; a real run would report: ' : '';
-  say(terminal, mood + counts.join(', '));
-}
-
-/** Returns the servers' --max-databases, or Infinity for a user who may not read their settings. */
-async function maxDatabases(terminal: Terminal, options: ImportOptions): Promise<number> {
-  const servers = await selectedServers(options, terminal.environment);
-  const reply = await firstReply(servers, (server) => server.ask('settings')).catch(() => {});
-  return Number(reply?.value.find(({ name }) => name === 'maxDatabases')?.value ?? Infinity);
+  const count = (outcome: Outcome): number => results.filter((one) => one === outcome).length;
+  const counts = outcomes.filter(count).map((outcome) => `${count(outcome)} ${outcome}`);
+  const doubts = room?.doubts();
+  const mood = `nothing was loaded; ${doubts ? 'with enough room, ' : ''}a real run would report: `;
+  say(terminal, (dryRun ? mood : '') + counts.join(', '));
+  if (fatal.length > 0) throw fatal[0];
+  const left = count('different') + count('failed');
+  const hint = ': --yes replaces the databases that differ, and loses their changes';
+  const summary = `${left} of ${files.length} files ${dryRun ? 'would not be' : 'were not'} imported${count('different') > 0 ? hint : ''}`;
+  if (left > 0 || doubts)
+    throw new Failure([left > 0 && summary, doubts].filter(Boolean).join('; '));
 }
 
 /** Loads a file, unless its database equals it, or has content that the user has not given up. */

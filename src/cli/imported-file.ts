@@ -1,4 +1,4 @@
-import type { LoadedFile, LoadTarget } from '../admin/load.ts';
+import type { LoadTarget } from '../admin/load.ts';
 import { askForSqlFeatures } from '../admin/sql-features.ts';
 import {
   type ExaminationThread,
@@ -18,15 +18,12 @@ export interface ImportOptions extends ServersOptions, ConfirmOptions {
   readonly prefix?: string;
 }
 
-/** With --skip-check, a file has only its pages. */
-export type ImportedFile = LoadedFile & Partial<SqliteFile>;
-
 /** Calls `work` with an SQLite file, which is checked as far as the options say. */
 export async function withImportedFile<T>(
   path: string,
   { database, leader }: Pick<LoadTarget, 'database' | 'leader'>,
   { force = false, quickCheck: isQuick = false, skipCheck }: ImportOptions,
-  work: (file: ImportedFile) => Promise<T>,
+  work: (file: SqliteFile) => Promise<T>,
   thread?: ExaminationThread,
 ): Promise<T> {
   if (skipCheck) return work(await uncheckedFile(path));

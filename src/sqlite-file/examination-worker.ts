@@ -42,12 +42,17 @@ async function examine(
   try {
     const examined = new ExaminedFile(sqlite, path, name, true);
     await examined.requote();
-    const { conversions, image, isDump } = examined;
+    const { conversions: notes, image, isDump } = examined;
     const missing = await missingOnServer(examined.missing);
     // A dump has already been used in a cluster without these features.
     if (!(force || isDump || missing.every(({ isVirtualTable }) => isVirtualTable))) {
       throw new Failure(
         `${name} needs ${describeMissing(missing)}, which dqlited lacks: start the servers with ${flagsFor(missing)}. \`dqlited import --force\` loads it anyway, and what needs this fails until you drop it, except in a program that provides it under \`dqlited run\``,
+      );
+    }
+    if (missing.length > 0) {
+      notes.push(
+        `the database needs ${describeMissing(missing)}, which dqlited lacks: statements that use this fail until you drop it or start the servers with ${flagsFor(missing)}, except in a program that provides it under \`dqlited run\``,
       );
     }
     const { indexes } = examined;
@@ -70,10 +75,7 @@ async function examine(
     if (image === undefined) examined.check(isQuick, replaced);
     const { file, pageCount } = image ?? examined.rebuild();
     given = file;
-    tell({
-      type: 'image',
-      image: { overlay: file.state, pageCount, missing, conversions, foreignIndexes },
-    });
+    tell({ type: 'image', image: { overlay: file.state, pageCount, notes, foreignIndexes } });
     if (image !== undefined) examined.check(isQuick, replaced);
     return examined.violations;
   } finally {

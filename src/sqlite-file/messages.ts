@@ -1,5 +1,4 @@
 import type { ForeignIndex } from '../admin/rebuilt-copy.ts';
-import type { MissingFeature } from './missing-features.ts';
 import type { OverlayState } from './overlay-file.ts';
 
 /** Asks the worker thread to validate a file. It takes the next one after `sound` or `refused`. */
@@ -20,9 +19,8 @@ export interface ExaminationData {
 export interface ExaminedImage {
   readonly overlay: OverlayState;
   readonly pageCount: number;
-  readonly missing: readonly MissingFeature[];
   readonly foreignIndexes: readonly ForeignIndex[];
-  readonly conversions: readonly string[];
+  readonly notes: readonly string[];
 }
 
 /**

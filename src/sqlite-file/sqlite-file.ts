@@ -8,7 +8,6 @@ import { pageBytes } from '../protocol/commands.ts';
 import { Freelist } from '../vfs/freelist.ts';
 import { untilAborted } from '../wire/deadline.ts';
 import type { ExaminationData, ExaminedImage, FromExamination } from './messages.ts';
-import { describeMissing, flagsFor } from './missing-features.ts';
 import { OverlayFile } from './overlay-file.ts';
 
 /** The worker's entry point: TypeScript when running from source, and JavaScript when compiled. */
@@ -36,9 +35,9 @@ export type SqliteFileOptions = Pick<ExaminationData, 'force' | 'isQuick'> & {
  * is being read, iterating over `pages` throws. The error may come as late as after the last page.
  */
 export interface SqliteFile extends LoadedFile {
-  /** Returns the warnings to show once the file has been loaded into `database`. */
-  warnings(database: string): string[];
-  /** Resolves once SQLite's integrity check has passed, to those of the warnings that it gave. */
+  /** What was converted, and which features the servers lack. */
+  readonly notes: readonly string[];
+  /** Resolves once SQLite's integrity check has passed, to its warnings about rows. */
   readonly sound: Promise<readonly string[]>;
 }
 
@@ -66,9 +65,7 @@ export async function withSqliteFile<T>(
   const examination = new Examination(used.worker, { path, name, force, isQuick }, askServer);
   let file: OverlayFile | undefined;
   try {
-    const { conversions, foreignIndexes, missing, overlay, pageCount } = await explained(
-      examination.image,
-    );
+    const { foreignIndexes, notes, overlay, pageCount } = await explained(examination.image);
     const opened = new OverlayFile(overlay);
     file = opened;
     const sound = explained(examination.sound);
@@ -88,16 +85,7 @@ export async function withSqliteFile<T>(
       await sound;
       await refuseChanges();
     }
-    const warnings = (database: string): string[] => [
-      ...conversions,
-      ...examination.violations,
-      ...(missing.length === 0
-        ? []
-        : [
-            `${database} needs ${describeMissing(missing)}, which dqlited lacks: statements that use this fail until you drop it or start the servers with ${flagsFor(missing)}, except in a program that provides it under \`dqlited run\``,
-          ]),
-    ];
-    return await work({ pageCount, pages, foreignIndexes, warnings, sound });
+    return await work({ pageCount, pages, foreignIndexes, notes, sound });
   } finally {
     if (used !== thread || !examination.isOver) await used.end();
     file?.close();
@@ -125,7 +113,6 @@ export class ExaminationThread {
 class Examination {
   readonly image: Promise<ExaminedImage>;
   readonly sound: Promise<readonly string[]>;
-  violations: readonly string[] = [];
   hasFailed = false;
   /** Whether the thread is ready for another file. */
   isOver = false;
@@ -137,10 +124,8 @@ class Examination {
         this.isOver = message.type === 'sound' || message.type === 'refused';
         if (message.type === 'ask') {
           Promise.resolve(askServer?.()).then((features) => worker.postMessage(features), reject);
-        } else if (message.type === 'sound') {
-          this.violations = message.violations;
-          resolve(message.violations);
-        } else if (message.type === 'refused') {
+        } else if (message.type === 'sound') resolve(message.violations);
+        else if (message.type === 'refused') {
           reject(message.isUsage ? new UsageError(message.message) : new Failure(message.message));
         }
       });

@@ -1,9 +1,8 @@
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
-import type { LoadedFile } from '../admin/load.ts';
 import { UsageError } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
-import { changeDetector, partPages, regularFile } from './sqlite-file.ts';
+import { changeDetector, partPages, regularFile, type SqliteFile } from './sqlite-file.ts';
 
 /** The offset of the page count in the file header. */
 const pageCountOffset = 28;
@@ -13,7 +12,7 @@ const pageCountOffset = 28;
  * corrupt, or have a schema that only another build of SQLite can parse.
  * @throws UsageError if the file alone is not a whole database with the servers' page size
  */
-export async function uncheckedFile(name: string): Promise<LoadedFile> {
+export async function uncheckedFile(name: string): Promise<SqliteFile> {
   const path = await regularFile(name);
   const refuseChanges = await changeDetector(path, name);
   for (const companion of [`${path}-wal`, `${path}-journal`]) {
@@ -33,5 +32,5 @@ export async function uncheckedFile(name: string): Promise<LoadedFile> {
     yield* createReadStream(path, { highWaterMark: partPages * pageBytes });
     await refuseChanges();
   }
-  return { pageCount, pages };
+  return { pageCount, pages, notes: [], sound: Promise.resolve([]) };
 }

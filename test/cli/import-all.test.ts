@@ -7,13 +7,17 @@ import { LeaderAccess } from '../../src/admin/leader-access.ts';
 import { loadFile } from '../../src/admin/load.ts';
 import { databaseOfFile, fileNameOf } from '../../src/admin/offline/whole-file.ts';
 import { errorTable } from '../../src/base/errors.ts';
+import { DryRunRoom } from '../../src/cli/dry-run-room.ts';
+import type { Terminal } from '../../src/cli/output/terminal.ts';
 import { nameOfText } from '../../src/protocol/kinds.ts';
 import { connectTo } from '../../src/runtime/native/endpoints.ts';
+import { freeSpaceOf } from '../../src/storage/disk/free-space.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { sharedCluster, sharedDaemon } from '../support/shared-servers.ts';
+import { TokenSigner } from '../support/tokens.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(300_000);
@@ -126,6 +130,39 @@ t.test('a dry run loads nothing, and meets the refusals of a real run', async (t
   t.strictSame(await namesOn(address), ['taken']);
   t.match(await run('--all', directory), refusals);
   t.match(await run('z', path('x'), '--dry-run'), { code: 1, err: /--max-databases/ });
+});
+
+t.test('a dry run adds up the disk space of its files', async (t) => {
+  const { address } = await sharedDaemon();
+  const directory = await temporaryDirectory(t);
+  const options = { servers: [address], dial: connectTo, timeout: 10_000 };
+  const room = await DryRunRoom.of({ environment: {} } as Terminal, options);
+  const sixth = (freeSpaceOf(directory)?.freeBytes ?? 0) / 6;
+  t.equal(room.take(sixth).doubts(), '');
+  t.match(room.take(sixth).doubts(), `the disk of ${address} has`);
+});
+
+t.test('a dry run fails if it could not check a limit, and names it', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const signer = new TokenSigner();
+  const guarded = await daemonFor(t, signer.flagsWith(join(directory, 'key.pem')));
+  for (const name of ['a', 'b']) sqlite(join(directory, `${name}.db`), table);
+  const run = (address: string, ...words: string[]) =>
+    builtDqlited(['import', '-s', address, '--dry-run', ...words]);
+  const [one, token] = [
+    ['a', join(directory, 'a.db')],
+    ['--auth-token', signer.token()],
+  ];
+  t.match(await run(guarded.address, ...one, ...token), { code: 0 });
+  t.match(await run(guarded.address, '--all', directory, ...token), {
+    code: 1,
+    err: /with enough room, .*2 imported\n.*may fail: --max-databases could not be checked/,
+  });
+  const { address } = await daemonFor(t, ['--no-http']);
+  t.match(await run(address, ...one), {
+    code: 1,
+    err: /^[^\n]*disk space .* could not be checked/,
+  });
 });
 
 t.test("the data directory of libSQL's server arrives although the leader is killed", async (t) => {

@@ -2,11 +2,12 @@ import { type Command, Option } from 'commander';
 import { isExistsError } from '../../admin/databases.ts';
 import { LeaderAccess } from '../../admin/leader-access.ts';
 import { type LoadTarget, loadFile } from '../../admin/load.ts';
-import { UsageError } from '../../base/errors.ts';
+import { Failure, UsageError } from '../../base/errors.ts';
 import { DatabaseConnection } from '../../client/internal.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { signalOf } from '../../wire/deadline.ts';
 import { confirmReplacingDatabase, notReplaced, wouldAsk, yesOption } from '../confirm.ts';
+import { DryRunRoom } from '../dry-run-room.ts';
 import { type ImportOptions, withImportedFile } from '../imported-file.ts';
 import { ProgressBar } from '../output/progress.ts';
 import { say, type Terminal } from '../output/terminal.ts';
@@ -171,11 +172,11 @@ export async function importFile(
       .catch((error: unknown) => {
         throw isExistsError(error) ? notReplaced(database) : error;
       });
+    const doubts = isDryRun ? (await DryRunRoom.of(terminal, options)).take(bytes).doubts() : '';
     const replacing = hasReplaced ? ', replacing its previous contents' : '';
-    say(
-      terminal,
-      `${isDryRun ? 'would load' : 'loaded'} ${bytes} bytes into ${database}${replacing}`,
-    );
-    for (const warning of file.warnings?.(database) ?? []) say(terminal, warning);
+    const verb = isDryRun ? 'would load' : 'loaded';
+    if (!doubts) say(terminal, `${verb} ${bytes} bytes into ${database}${replacing}`);
+    for (const warning of [...file.notes, ...(await file.sound)]) say(terminal, warning);
+    if (doubts) throw new Failure(doubts);
   });
 }

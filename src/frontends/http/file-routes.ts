@@ -93,7 +93,7 @@ async function importFile(exchange: Exchange, deps: FileRoutesDependencies): Pro
         path,
         { name, signal, askServer: () => databases.sqlFeatures(database) },
         async (file) => {
-          warnings = file.warnings(database);
+          warnings = [...file.notes, ...(await file.sound)];
           // The leader checks too, but not if the schema is unreadable.
           if (replaces === 'empty' && (await databases.hasContent(database)))
             throw notReplaced(database);
