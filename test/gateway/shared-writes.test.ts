@@ -33,6 +33,11 @@ const triggers = [
   `CREATE TRIGGER odd AFTER INSERT ON pair WHEN new.k = 3 BEGIN SELECT raise(FAIL, 'three'); END`,
 ];
 
+const logsCounts =
+  "INSERT INTO log VALUES ('counts', changes(), last_insert_rowid()) RETURNING a, b";
+/** While `pair` has no column of that name, "v" is a string for some sessions and fails for others. */
+const quotesColumn = `INSERT INTO log SELECT 'column', count("v"), 0 FROM pair`;
+
 /** Each `?1` and `?2` gets a small number, so that constraints often fail. */
 const writes = [
   'INSERT INTO parent (name) VALUES (?1)',
@@ -51,7 +56,8 @@ const writes = [
   'DELETE FROM late',
   'INSERT INTO pair VALUES (?1, ?2)',
   'WITH old AS (SELECT ?1) DELETE FROM pair WHERE k <= (SELECT * FROM old) RETURNING k',
-  "INSERT INTO log VALUES ('counts', changes(), last_insert_rowid()) RETURNING a, b",
+  logsCounts,
+  quotesColumn,
   "INSERT INTO log VALUES ('like', 'a' LIKE 'A', 0) RETURNING a",
   "INSERT INTO log SELECT 'timeout', timeout, 0 FROM pragma_busy_timeout RETURNING a",
   'INSERT INTO log VALUES ("quoted", ?1, 0)',
@@ -110,6 +116,22 @@ function programOf(seed: number): Step[] {
   // A statement is shared only once it recurs, so each program has a few that it prefers.
   const usual = Array.from({ length: 8 }, () => pick(random, writes));
   const write = (): string => pick(random, random.int(0, 2) === 0 ? writes : usual);
+  /**
+   * Has new sessions run the same writes in turn, before and after a schema change. Chance rarely
+   * does that, because it soon gives a session a setting that keeps it on its own connection.
+   */
+  const takeTurns = (): void => {
+    const sessions = [0, 1, 2];
+    for (const session of sessions)
+      steps.push({ kind: 'reconnect', session, mayWrite: true, quotesStrings: session < 2 });
+    const statements = [quotesColumn, write(), logsCounts];
+    for (const rename of ['v TO w', 'w TO v']) {
+      for (const session of sessions) for (const sql of statements) run(session, sql);
+      run(0, `ALTER TABLE pair RENAME COLUMN ${rename}`);
+      for (const sql of [...statements, reads[0], reads[1]])
+        for (const session of sessions) run(session, sql);
+    }
+  };
   reconnectAll();
   for (let step = 1; step < stepsPerProgram; step++) {
     const session = random.int(0, sessionCount - 1);
@@ -121,7 +143,8 @@ function programOf(seed: number): Step[] {
     } else if (step % 300 === 250) {
       steps.push({ kind: 'election' });
       reconnectAll();
-    } else if (chance < 3) reconnect(session);
+    } else if (step % 200 === 100) takeTurns();
+    else if (chance < 3) reconnect(session);
     else if (chance < 8) run(session, pick(random, changes));
     else if (chance < 10)
       for (const sql of ['BEGIN', write(), 'ROLLBACK', reads[0]]) run(session, sql);
@@ -217,12 +240,16 @@ async function differenceFromNative(
       const isWrite = writes.includes(sql) || /^(CREATE|DROP)/.test(sql);
       if (isWrite && sql.includes('words')) usesFullText.add(session);
       if (sql.includes('total_changes') && usesFullText.has(session)) continue;
-      // Python's SQLite has neither permissions nor a switch for double-quoted strings.
-      if ((isWrite && !mayWrite) || (sql.includes('"') && !quotesStrings)) {
+      // Python's SQLite has no permissions.
+      if (isWrite && !mayWrite) {
         if (response.startsWith('failure') || / IF /.test(sql)) continue;
         return `step ${i}, ${sql}: ${response}, but it should have been refused`;
       }
-      const { changes, error, lastId, rows } = await native.run(world, String(session), sql, args);
+      // Nor has it a switch for double-quoted strings, but a name in backticks is never a string.
+      const same = quotesStrings ? sql : sql.replaceAll('"', '`');
+      const { changes, error, lastId, rows } = await native.run(world, String(session), same, args);
+      if (same !== sql && error?.startsWith('no such column') && /no such column/.test(response))
+        continue;
       const shown = rows?.map((row) => row.map(String).join('|')).join(' ');
       const success = returnsRows(sql) ? shown : `result ${lastId} ${changes}`;
       const expected = error === undefined ? success : `failure ${error}`;
