@@ -1,10 +1,8 @@
 package main
 
 import (
-	"context"
 	"database/sql/driver"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -55,17 +53,17 @@ const redialPause = 10 * time.Millisecond
 
 var (
 	rate = int64(numberIn("LOAD_RATE"))
-	// The operations that all connections have begun. Counted only if there is a rate.
+	// The operations that all connections have begun.
 	begun atomic.Int64
 )
 
 // nextTurn waits until the next operation is due, and returns the time from which its latency
 // counts. That includes the wait for a free connection. It returns false if the run is over.
-func nextTurn(now, begin, end time.Time) (time.Time, bool) {
-	if rate == 0 || !now.Before(end) {
-		return now, now.Before(end)
-	}
+func nextTurn(now, begin, end time.Time, operations int64) (time.Time, bool) {
 	number := begun.Add(1)
+	if goesOn := number <= operations && now.Before(end); rate == 0 || !goesOn {
+		return now, goesOn
+	}
 	due := begin.Add(time.Duration(number * int64(time.Second) / rate))
 	if due.After(now) {
 		time.Sleep(due.Sub(now))
@@ -74,42 +72,34 @@ func nextTurn(now, begin, end time.Time) (time.Time, bool) {
 	return due, true
 }
 
-// run opens all connections, prints "ready", and measures for `duration`.
-func run(connector driver.Connector, work workload, connections int, duration time.Duration) (report, error) {
-	ctx := context.Background()
-	sessions := make([]*session, connections)
-	for i := range sessions {
-		var err error
-		if sessions[i], err = dial(ctx, connector, work); err != nil {
-			return report{}, err
-		}
-	}
-	tallies := make([]tally, connections)
+// run measures for `duration`, or until the sessions have together begun that many operations.
+func run(connector driver.Connector, work workload, sessions []*session, duration time.Duration, operations int64) report {
+	tallies := make([]tally, len(sessions))
 	var all sync.WaitGroup
-	fmt.Println("ready")
+	begun.Store(0)
 	used := processorTime()
 	begin := time.Now()
 	for i := range sessions {
 		all.Add(1)
 		go func() {
 			defer all.Done()
-			tallies[i] = repeat(connector, work, sessions[i], begin, begin.Add(duration))
+			tallies[i] = repeat(connector, work, sessions[i], begin, begin.Add(duration), operations)
 		}()
 	}
 	all.Wait()
 	taken, used := time.Since(begin), processorTime()-used
 	result := summary(tallies, taken)
 	result.ClientCPU = microseconds(used)
-	return result, nil
+	return result
 }
 
 // repeat runs the operation on one connection until `end`. It does not back off after errors.
-func repeat(connector driver.Connector, work workload, s *session, begin, end time.Time) tally {
+func repeat(connector driver.Connector, work workload, s *session, begin, end time.Time, operations int64) tally {
 	result := tally{errors: map[string]int{}, inSecond: make([]int, 1+int(end.Sub(begin)/time.Second))}
 	at := time.Now()
 	lastSuccess := at
 	for {
-		started, goesOn := nextTurn(at, begin, end)
+		started, goesOn := nextTurn(at, begin, end, operations)
 		if !goesOn {
 			break
 		}

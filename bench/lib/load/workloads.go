@@ -2,6 +2,7 @@ package main
 
 import (
 	"database/sql/driver"
+	"errors"
 	"fmt"
 	"strings"
 )
@@ -12,7 +13,7 @@ const dataRows = 10_000
 // The number of rows that `range` reads.
 const rangeRows = 1000
 
-// The number of rows that `transaction` inserts.
+// The number of rows that `transaction` inserts, and that `reads` reads.
 const transactionRows = 10
 
 // Each row's 100-byte payload.
@@ -29,6 +30,8 @@ const (
 	updateRow = "UPDATE data SET text = ? WHERE id = ?"
 	readRow   = "SELECT text FROM data WHERE id = ?"
 	readRange = "SELECT id, text FROM data WHERE id >= ? ORDER BY id LIMIT 1000"
+	// The servers need bench/lib/mechanisms/extension.mjs.
+	readCalling = "SELECT lowercase(text) FROM data WHERE id = ?"
 )
 
 var workloads = map[string]workload{
@@ -36,6 +39,9 @@ var workloads = map[string]workload{
 	"update":      {[]string{updateRow}, func(s *session) error { return update(s, s.statements[0]) }},
 	"transaction": {[]string{insertRow}, transaction},
 	"read":        {[]string{readRow}, func(s *session) error { return read(s, s.statements[0], 1, dataRows) }},
+	"literal":     {nil, readWithLiteral},
+	"reads":       {[]string{readRow}, readInTransaction},
+	"function":    {[]string{readCalling}, func(s *session) error { return read(s, s.statements[0], 1, dataRows) }},
 	"range":       {[]string{readRange}, func(s *session) error { return read(s, s.statements[0], rangeRows, dataRows-rangeRows) }},
 	"mix":         {[]string{readRow, updateRow}, mix},
 	"transfer":    {[]string{readBalance, changeBalance}, func(s *session) error { return transfer(s, dataRows) }},
@@ -82,6 +88,24 @@ func read(s *session, prepared statement, wanted int, from int64) error {
 		return fmt.Errorf("%d rows instead of %d", count, wanted)
 	}
 	return err
+}
+
+// readWithLiteral puts the key into the SQL, so the server compiles nearly every query anew.
+func readWithLiteral(s *session) error {
+	sql := strings.Replace(readRow, "?", fmt.Sprint(1+s.random.Int63n(dataRows)), 1)
+	rows, err := s.connection.(driver.QueryerContext).QueryContext(s.ctx, sql, nil)
+	if err != nil {
+		return err
+	}
+	return errors.Join(rows.Next(s.columns[:1]), rows.Close())
+}
+
+func readInTransaction(s *session) error {
+	err := s.control("BEGIN")
+	for i := 0; i < transactionRows && err == nil; i++ {
+		err = read(s, s.statements[0], 1, dataRows)
+	}
+	return errors.Join(err, s.control("COMMIT"))
 }
 
 func mix(s *session) error {

@@ -46,6 +46,8 @@ export interface OurOptions {
   readonly certificates?: string | undefined;
   /** The directory to which the cluster writes its continuous backup (`--backup-to`). */
   readonly archive?: string | undefined;
+  /** A JavaScript module that adds SQL functions (`--extension`). */
+  readonly extension?: string | undefined;
 }
 
 /**
@@ -55,7 +57,7 @@ export interface OurOptions {
 export const environment = { NODE_EXTRA_CA_CERTS: '' };
 
 /** Returns the `Kind` for dqlited servers. */
-export function ourKind({ archive, profile, checkout, certificates }: OurOptions): Kind {
+export function ourKind({ archive, extension, profile, checkout, certificates }: OurOptions): Kind {
   return {
     name: 'dqlited',
     isOurs: true,
@@ -66,6 +68,7 @@ export function ourKind({ archive, profile, checkout, certificates }: OurOptions
       const isRemote = !place.host.startsWith('127.');
       if (isRemote && first === undefined) flags.push('--cluster', `${place.host}:${place.port}`);
       if (archive !== undefined) flags.push('--backup-to', archive);
+      if (extension !== undefined) flags.push('--extension', extension);
       if (certificates !== undefined) flags.push(...tlsFlags(certificates));
       else if (isRemote) flags.push('--insecure');
       const command = daemonCommand({ ...place, flags });

@@ -104,6 +104,33 @@ export async function runLoad(
   return JSON.parse(lines.at(-1) ?? '') as LoadReport;
 }
 
+/** A load generator that keeps its connections open, and runs a number of operations on demand. */
+export interface BatchLoad {
+  /** @throws Error unless all operations succeed */
+  run(operations: number): Promise<LoadReport>;
+  close(): void;
+}
+
+export function startBatchLoad(target: Target, { workload, connections }: Cell<string>): BatchLoad {
+  const args = ['batches', target.addresses.join(','), workload, String(connections)];
+  const child = spawn(dqliteLoad, args, {
+    stdio: ['pipe', 'pipe', 'inherit'],
+    env: environmentFor(target),
+  });
+  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+  return {
+    async run(operations) {
+      child.stdin.write(`${operations}\n`);
+      const { done, value } = await lines.next();
+      if (done) throw new Error('the load program has ended');
+      const report = JSON.parse(value) as LoadReport;
+      if (report.operations === operations) return report;
+      throw new Error(`${workload}: ${Object.keys(report.errors)[0] ?? 'the batch timed out'}`);
+    },
+    close: () => child.stdin.end(),
+  };
+}
+
 /** Returns the environment for a load generator. */
 export function environmentFor({
   begin = '',
