@@ -9,7 +9,7 @@ import type { PageSlice } from '../vfs/checkpoint/page-slice.ts';
 import { Cut } from '../vfs/versions/cut.ts';
 import type { Database } from '../vfs/versions/database.ts';
 import type { Image } from '../vfs/versions/image.ts';
-import type { Checkpointing } from './checkpointing.ts';
+import { type Checkpointing, databasesPerTurn } from './checkpointing.ts';
 import { SnapshotMarks } from './snapshot-marks.ts';
 
 /** The number of pages copied per event loop turn, which takes about a tenth of a millisecond. */
@@ -64,15 +64,24 @@ export function snapshotOf(
       check();
       const before = marks.versionsAt(earlier);
       const quota = new TurnQuota(clock, smallWorkPerTurn);
+      const names: string[] = [];
       for (const database of databases) {
         const since = before?.get(database);
+        const { number } = cut.versionOf(database);
+        versions?.set(database, number);
+        // A name costs far less than a slice. The last database has to carry the names before it.
+        if (since === number && names.length < databasesPerTurn && database !== databases.at(-1)) {
+          names.push(database.name);
+          continue;
+        }
         const image = cut.imageOf(database);
         images.add(image);
-        versions?.set(database, image.version);
         for await (const slice of slicesOf(database.name, image, since)) {
-          yield slice;
+          const unchanged = names.splice(0);
+          yield unchanged.length > 0 ? { ...slice, unchanged } : slice;
           const { length } = slice.numbers;
-          await quota.spend(length < pagesPerSlice ? 1 + length : smallWorkPerTurn);
+          const work = 1 + length + (smallWorkPerTurn * unchanged.length) / databasesPerTurn;
+          await quota.spend(length < pagesPerSlice ? work : smallWorkPerTurn);
           check();
         }
         image.release();

@@ -1,5 +1,6 @@
 import t from 'tap';
 import { pageBytes } from '../../src/protocol/commands.ts';
+import { databasesPerTurn } from '../../src/replica/checkpointing.ts';
 import { maxMarks, SnapshotMarks } from '../../src/replica/snapshot-marks.ts';
 import {
   pagesPerSlice,
@@ -101,6 +102,30 @@ t.test('small databases share a turn', async (t) => {
   const { clock, database, read } = setUp(3);
   const slices = await read(snapshotOf(Array(smallWorkPerTurn).fill(database), clock));
   t.strictSame([slices.length, clock.turns], [smallWorkPerTurn, 4]);
+});
+
+t.test('unchanged databases are only named, in their order, and share slices', async (t) => {
+  const { clock, database, read } = setUp(1);
+  const idle = upTo(databasesPerTurn + 4).map((n) => new Database(database.store, `idle-${n}`));
+  const databases = idle.toSpliced(2, 0, database);
+  const [marks, entry] = [new SnapshotMarks(), { index: 1, term: 1 }];
+  await read(snapshotOf(databases, clock, { versions: marks.add(entry) }));
+  database.applyRemote(pagesOf([2]));
+  const versions = new Map();
+  const slices = await read(snapshotOf(databases, clock, { marks, versions }), entry);
+  t.strictSame(
+    slices.map(({ numbers, unchanged = [] }) => [unchanged.length, numbers]),
+    [
+      [2, [2]],
+      [databasesPerTurn, []],
+      [0, []],
+    ],
+  );
+  t.equal(
+    slices.flatMap(({ name, unchanged = [] }) => [...unchanged, name]).join(),
+    databases.map(({ name }) => name).join(),
+  );
+  t.equal(versions.size, databases.length);
 });
 
 t.test('a snapshot is read only after it is ready, and before it is released', async (t) => {

@@ -53,6 +53,7 @@ export class Steps {
     const [used, startedAt] = [this.site.meter(), performance.now()];
     await work().catch((error: unknown) => {
       print(`${title} FAILED: ${error}`);
+      for (const { process } of this.site.servers.nodes) print(process.log().slice(-4000));
       process.exitCode = 1;
     });
     const seconds = (performance.now() - startedAt) / 1000;

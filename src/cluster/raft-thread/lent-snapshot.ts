@@ -53,9 +53,10 @@ function lendState(channel: Channel, pinned: PinnedState): LentSnapshot {
     async *changesSince(earlier) {
       for await (const slice of pinned.changesSince(earlier)) {
         const moves = slice.pages instanceof Uint8Array ? [slice.pages.buffer as ArrayBuffer] : [];
-        // The empty slices of unchanged databases take credit too. Otherwise any number of them
-        // could queue up, and the other thread would process them all in one turn.
-        yield new Parcel(slice, Math.max(1, slice.numbers.length) * pageBytes, moves);
+        // Unchanged databases take credit too. Otherwise any number of them could queue up, and the
+        // other thread would process them all in one turn.
+        const names = slice.unchanged?.length ?? 0;
+        yield new Parcel(slice, Math.max(1, slice.numbers.length, names / 8) * pageBytes, moves);
       }
     },
     placed: (locations) => pinned.placed(unpackLocations(borrowData(channel, locations))),

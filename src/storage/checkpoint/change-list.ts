@@ -48,8 +48,8 @@ export async function* databasesIn(
   }
   try {
     while (next.done !== true) {
-      const { name, pageCount, isNew } = next.value;
-      yield { name, pageCount, isNew, changed: pagesOf(name) };
+      const { name, pageCount, isNew, unchanged } = next.value;
+      yield { name, pageCount, isNew, changed: pagesOf(name), ...(unchanged && { unchanged }) };
     }
   } finally {
     await list.return?.();

@@ -31,6 +31,7 @@ export async function changedLocations(
   for (const [name, { tables }] of after.databases) {
     await glances.spend(1);
     const old = before?.databases.get(name)?.tables ?? [];
+    if (old === tables) continue;
     const changed = Array.from(tables.keys()).filter((at) => tables[at] !== old[at]);
     // Count the changed pages first, to size the array exactly. Most page tables have only one
     // changed page, and allocating room for all their pages would trigger a garbage collection at

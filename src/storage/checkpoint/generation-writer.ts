@@ -34,6 +34,8 @@ export interface DatabaseChange {
    * than copying it. The content is undefined for a page that was never written.
    */
   readonly changed: AsyncIterable<readonly ChangedPage[]> | Iterable<readonly ChangedPage[]>;
+  /** The databases before this one that stay as they are in the last checkpoint. */
+  readonly unchanged?: readonly string[];
 }
 
 export interface ChangedPage {
@@ -108,6 +110,11 @@ export class GenerationWriter {
   ): Promise<{ readonly generation: Generation; readonly root: RootRecord }> {
     const databases = new Map<string, StoredDatabase>();
     for await (const change of this.#watched(changes)) {
+      for (const name of change.unchanged ?? []) {
+        const kept = before.databases.get(name);
+        assert(kept !== undefined, 'an unchanged database is in the last checkpoint');
+        databases.set(kept.name, kept);
+      }
       const old = before.databases.get(change.name);
       databases.set(change.name, await this.#database(change.isNew ? undefined : old, change));
       if (old !== undefined && change.isNew) this.#replaceAll(old);

@@ -29,8 +29,8 @@ export interface PinnedState {
    * Yields the pages that have changed since the log entry `earlier`. If the state at that entry is
    * unknown, yields all pages in order instead.
    *
-   * The slices of one database are yielded consecutively. An unchanged database is represented by
-   * one empty slice, so if no slice is yielded for a database, it has been deleted.
+   * The slices of one database are yielded consecutively. An unchanged database has one empty
+   * slice, or is named in `PageSlice.unchanged`. A database that does not appear has been deleted.
    */
   changesSince(earlier: EntryName | undefined): AsyncIterable<PageSlice>;
   /**

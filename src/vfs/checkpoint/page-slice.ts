@@ -27,6 +27,8 @@ export interface PageSlice {
   readonly pages: Uint8Array | readonly PageRun[];
   /** The checksum that each page got when it was committed, or 0 where it is unknown. */
   readonly checksums?: readonly number[];
+  /** In a database's first slice, the unchanged databases before it that have no slice of their own. */
+  readonly unchanged?: readonly string[];
 }
 
 /** Returns a slice's pages as a buffer owned by the caller. */
