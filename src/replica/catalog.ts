@@ -173,15 +173,17 @@ export class Catalog {
       this.#replicas.delete(name);
       this.#names.delete(name);
       database.pinForCuts();
-      if (database.pinCount === 0) {
-        database.close();
-      } else {
-        // The database is not in the snapshot, but it cannot be closed yet, because a reader such
-        // as a DUMP request still has a version pinned. Zeroing page 1 deletes its contents, so the
-        // old pages are freed when that reader finishes.
+      // A reader such as a DUMP request keeps its version. Zeroing page 1 deletes the contents.
+      if (database.pinCount > 0)
         database.applyRemote([{ number: 1, content: new Uint8Array(pageBytes) }]);
-      }
+      this.#closeAfterReaders(database);
     }
+  }
+
+  #closeAfterReaders(database: Database): void {
+    const retry = (): void => this.#deps.clock.nextTurn(() => this.#closeAfterReaders(database));
+    if (database.pinCount === 0) database.close();
+    else database.onUnpinned = retry;
   }
 }
 

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { Catalog } from '../../src/replica/catalog.ts';
 import { PageStore } from '../../src/vfs/page-store.ts';
-import { headerPage } from './state-support.ts';
+import { headerPage, TurnClock } from './state-support.ts';
 
 const limits = { maxDatabases: 2, maxSpeculativeTransactions: 9, maxSpeculativePages: 9 };
 const newCatalog = () => new Catalog({ store: new PageStore(), limits });
@@ -58,8 +58,9 @@ t.test('an abandoned transaction removes only a database that it would have crea
   t.end();
 });
 
-t.test('a database that a snapshot lacks is freed, after its last reader', (t) => {
-  const catalog = newCatalog();
+t.test('a database that a snapshot lacks is freed, after its last reader', async (t) => {
+  const [clock, store] = [new TurnClock(), new PageStore()];
+  const catalog = new Catalog({ clock, store, limits });
   const [kept, gone, read] = ['kept', 'gone', 'read'].map(
     (name) => catalog.obtain(name, false).database,
   );
@@ -73,8 +74,12 @@ t.test('a database that a snapshot lacks is freed, after its last reader', (t) =
   image.copyPage(2, page, 0);
   t.equal(page[0], 7);
   image.release();
-  t.equal(read.countPages(), 1);
-  t.end();
+  const next = read.pinCommitted();
+  await clock.elapse();
+  t.equal(read.closed, false);
+  next.release();
+  await clock.elapse();
+  t.strictSame([read.closed, read.countPages(), store.dataPages], [true, 0, 1]);
 });
 
 t.test('a snapshot ends the lifetimes of former and opened databases, but not of its own', (t) => {
