@@ -116,6 +116,15 @@ t.test('without a file, there is nothing to read, repair or remove', async (t) =
   t.same(disk.took(), []);
 });
 
+t.test('a database that is only named as unchanged keeps its pages', async (t) => {
+  const { keeper, write } = await opened();
+  const b = { name: 'b', pageCount: 1, isNew: true, numbers: [1], pages: page(3) };
+  await write(2, { changesSince: () => streamOf({ ...b, unchanged: ['a'] }) });
+  t.strictSame(await valuesIn(keeper.readPages()), { a: { 1: 1, 2: 2 }, b: { 1: 3 } });
+  await write(3, { changesSince: () => streamOf(b) });
+  t.strictSame(await valuesIn(keeper.readPages()), { b: { 1: 3 } });
+});
+
 t.test('a file without a checkpoint offers nothing, and can always be removed', async (t) => {
   const { keeper, names } = keeperOn((await fileWith()).disk);
   await keeper.open(['checkpoint']);
