@@ -54,7 +54,8 @@ export class Feed implements Restable {
     const { audience, log, recorder, state } = this;
     const isIdle = state === 'on' ? recorder.isCurrent : this.hasEnded && audience.size === 0;
     const isFlushed = log.segments.every((segment) => segment.isFlushed);
-    return isIdle && isFlushed && log.gapAfter(log.floor) === undefined;
+    // Only a reader fills the gaps of a feed that has ended.
+    return isIdle && isFlushed && (this.hasEnded || log.gapAfter(log.floor) === undefined);
   }
 
   rest(): boolean {
