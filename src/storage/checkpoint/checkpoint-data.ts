@@ -86,6 +86,9 @@ function withLocations({
   const length = 2 * pageCount;
   if (known !== undefined && length >= minSharedLength)
     return { name, pageCount, locations: known.subarray(0, length) };
+  // Most small databases need no copy, which would take seconds for a million of them.
+  const first = tables[0]?.entries;
+  if (first?.length === length) return { name, pageCount, locations: first };
   const locations = locationArray(length);
   for (const [i, { entries }] of tables.entries()) {
     const at = 2 * i * tablePages;
