@@ -4,6 +4,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import t from 'tap';
 import { encodeFeeds, readIndex, writeIndex } from '../../../src/changes/feed/directory-index.ts';
+import { Feed } from '../../../src/changes/feed/feed.ts';
 import { recordersPerTurn, recordersTurn } from '../../../src/changes/feed/recorders-turn.ts';
 import { inSlices } from '../../../src/runtime/slices/time-slice.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
@@ -37,4 +38,13 @@ t.test('recorders start in order, and only so many in a turn', async (t) => {
   t.same(counts, [recordersPerTurn, 2 * recordersPerTurn, numbers.length]);
   t.same(started, numbers);
   await recordersTurn();
+});
+
+t.test('a gap keeps a feed under maintenance only until the feed ends', async (t) => {
+  const log = { floor: 0, segments: [], skipTo() {}, gapAfter: () => ({ from: 0, to: 1 }) };
+  const feed = new Feed({ log });
+  feed.switchOn({ index: 1, time: 1 }, { pinCommitted: () => ({ release() {} }) });
+  t.equal(feed.isSettled, false);
+  await new Promise((resolve) => feed.end(resolve));
+  t.equal(feed.isSettled, true);
 });
