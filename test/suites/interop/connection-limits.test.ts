@@ -27,7 +27,7 @@ const rounds = numberSetting('LIMIT_ROUNDS', { short: 2, full: 2, nightly: 100 }
 
 const at = (path: string) => join(import.meta.dirname, path);
 // The Go program costs more to build than to run, so only the nightly run has it.
-const go = nightlyOnly.skip ? { missing: nightlyOnly.skip } : goProgram(at('go/limits'));
+const go = nightlyOnly.skip ? { missing: nightlyOnly.skip } : goProgram(at('go/v3/limits'));
 const packages = nodePackages(at('http'));
 const node = [packages, process.execPath, at('http/limits.mjs'), packages.command];
 const drivers = {

@@ -23,7 +23,7 @@ import { goProgram, nodePackages, pythonProgram } from './tools.ts';
 t.setTimeout(900_000);
 
 const at = (path) => join(import.meta.dirname, path);
-const go = goProgram(at('go/transactions'));
+const go = goProgram(at('go/v3/transactions'));
 // The Python drivers cost more to install than to test, so only the nightly run has them.
 const [python, pythonLibsql] = ['python', 'libsql'].map((name) =>
   nightlyOnly.skip ? { missing: nightlyOnly.skip } : pythonProgram(name),

@@ -42,7 +42,7 @@ export async function startGoLoad(
   database: string,
   addresses: readonly string[],
 ): Promise<Load | undefined> {
-  const program = goProgram(join(import.meta.dirname, 'go-load'));
+  const program = goProgram(join(import.meta.dirname, '../interop/go/v3/load'));
   if (program.missing !== undefined) return undefined;
   const child = spawn(program.command, [database, addresses.join(','), `${pauseMs}ms`], {
     stdio: ['pipe', 'pipe', 'inherit'],

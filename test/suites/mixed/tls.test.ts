@@ -16,8 +16,9 @@ import { goProgramWithC } from '../interop/tools.ts';
 // The first run downloads and builds the program.
 t.setTimeout(600_000);
 
+const source = join(import.meta.dirname, '../interop/go/v1/app');
 // The tag links the system's SQLite, which the C library uses anyway, instead of compiling a copy.
-const application = goProgramWithC(join(import.meta.dirname, '../interop/go/app'), ['libsqlite3']);
+const application = goProgramWithC(source, ['libsqlite3']);
 const options = { skip: application.missing ?? false };
 
 const directory = await temporaryDirectory(t);

@@ -13,7 +13,7 @@ import { goProgram } from '../interop/tools.ts';
 
 t.setTimeout(600_000);
 
-const go = goProgram(join(import.meta.dirname, '../interop/go/transactions'));
+const go = goProgram(join(import.meta.dirname, '../interop/go/v3/transactions'));
 
 /** Counts the rows that go-dqlite stores if it loses the response to an `Exec`, and to a `Commit`. */
 async function rowsAfterLostResponses(t, address, database) {
