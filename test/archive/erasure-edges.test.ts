@@ -14,12 +14,12 @@ import { pack, unpack } from '../../src/archive/format/packing.ts';
 import { removeExpired } from '../../src/archive/writer/expiry.ts';
 import { importScratchOf } from '../../src/protocol/internal-files.ts';
 import { auditOf } from '../support/audit.ts';
-import { dqlited } from '../support/command-line.ts';
+import { dqlited, dqlitedOutput } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { runAsPrinted } from '../support/follow-advice.ts';
 import { nightlyOnly } from '../support/settings.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
-import { until } from '../support/until.ts';
+import { until, untilPassed } from '../support/until.ts';
 import { changesToAccept, ErasureStore, filesIn } from './erasure-store.ts';
 import { keyA, keyFileOf, untilArchived } from './key-files.ts';
 import { sqlite3 } from './restored.ts';
@@ -39,20 +39,13 @@ function followErasure(output: string): Promise<string> {
 async function siteFor(t: Test, isBucket: boolean, ...flags: string[]) {
   const store = await ErasureStore.create(t, isBucket);
   const cluster = await steadyCluster(t, 1, [...store.serverFlags, ...flags]);
-  const must = async (...args: string[]): Promise<string> => {
-    const { code, err, out } = await dqlited([...args, '--servers', cluster.addresses[0]]);
-    if (code !== 0) throw new Error(`dqlited ${args.join(' ')}: ${err}`);
-    return out;
-  };
+  const must = (...args: string[]) => dqlitedOutput([...args, '--servers', cluster.addresses[0]]);
   /** Creates a database, and returns the marker in it, and the flags that restore it. */
   const create = async (name: string) => {
     const marker = randomBytes(12).toString('hex');
     await must('sql', name, `CREATE TABLE t AS SELECT '${marker}' AS x`);
     const ms = Date.now() + 1;
-    await until(
-      () => Date.now() > ms,
-      () => 'the moment has passed',
-    );
+    await untilPassed(ms);
     return { marker, flags: ['--database', name, '--at', new Date(ms).toISOString()] };
   };
   const drop = (name: string) => must('database', 'drop', name, '--yes');
@@ -360,7 +353,7 @@ t.test('in a directory', async (t) => {
     store.location.keyFile = key.path;
     await until(
       async () => (await pendingErasures(await store.archive())).length === 0,
-      () => 'the erasure is done',
+      'the erasure is done',
     );
     t.strictSame(await store.holdersOf(marker), []);
     const keyless = ['backup', 'erase', 'torn', '--yes', '--from', store.location.to];

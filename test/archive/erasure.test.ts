@@ -11,7 +11,7 @@ import { DatabaseFiles } from '../../src/archive/restore/database-files.ts';
 import { restore } from '../../src/archive/restore/restore.ts';
 import { auditOf } from '../support/audit.ts';
 import { builtRelease } from '../support/built-release.ts';
-import { dqlited } from '../support/command-line.ts';
+import { dqlitedOutput } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
 import { lastRelease } from '../support/releases.ts';
@@ -114,11 +114,7 @@ for (const layout of sampleOf('ERASURE_LAYOUTS', layouts, 1).filter((_, at) => i
     if (layout.isOld) cluster.command = builtRelease(lastRelease().commit);
     await cluster.populate(memberCount);
     const servers = ['--servers', cluster.addresses.join()];
-    const must = async (...args: string[]): Promise<string> => {
-      const { code, err, out } = await dqlited([...args, ...servers]);
-      if (code !== 0) throw new Error(`dqlited ${args.join(' ')}: ${err}`);
-      return out;
-    };
+    const must = (...args: string[]) => dqlitedOutput([...args, ...servers]);
     const restart = async (): Promise<void> => {
       for (const node of cluster.nodes) {
         await node.process.stop();
@@ -269,7 +265,7 @@ for (const layout of sampleOf('ERASURE_LAYOUTS', layouts, 1).filter((_, at) => i
     await write();
     await until(
       async () => (await pendingErasures(await store.archive())).length === 0,
-      () => 'the next writer finishes the erasure',
+      'the next writer finishes the erasure',
     );
     t.strictSame(await store.holdersOf(markerOf(1)), [], 'after a failover');
     if (memberCount > 1) await cluster.start(writer);
@@ -300,11 +296,7 @@ for (const layout of sampleOf('ERASURE_LAYOUTS', layouts, 1).filter((_, at) => i
       const logs = [killedLog, ...cluster.nodes.map(({ process }) => process.log())];
       return logs.flatMap((log) => auditOf(log, 'database erased').map(({ database }) => database));
     };
-    await until(
-      () => audited().length >= tenantCount,
-      () => 'the erasure is audited',
-      2,
-    );
+    await until(() => audited().length >= tenantCount, 'the erasure is audited', 2);
     t.strictSame(audited().sort(), tenants.toSorted(), 'each tenant is audited once');
     t.equal((await cluster.status(cluster.nodes[0])).archive.damagedAgeMs ?? 'never', 'never');
   });

@@ -12,7 +12,7 @@ import { followAdvice } from '../support/follow-advice.ts';
 import { nightlyOnly } from '../support/settings.ts';
 import { steadyProgram } from '../support/steady-clock.ts';
 import { TestCluster } from '../support/test-cluster.ts';
-import { until } from '../support/until.ts';
+import { until, untilLogged } from '../support/until.ts';
 import {
   archiveConditionsOf,
   keyA,
@@ -22,7 +22,6 @@ import {
   untilCondition,
 } from './key-files.ts';
 
-t.setTimeout(240_000);
 t.jobs = 4;
 
 const [a, b] = [keyA, keyB].map(keyFingerprint);
@@ -92,15 +91,9 @@ t.test('a server notices that its key file was replaced, and that it was put bac
     out: a,
     err: 'no --backup-key-file',
   });
-  await until(
-    () => node.process.log().includes('lacks that key'),
-    () => 'the log has a warning',
-  );
+  await untilLogged(node.process, 'lacks that key');
   file.write(keyA, keyB);
-  await until(
-    async () => (await archiveConditionsOf(node)).length === 0,
-    () => 'the condition ends',
-  );
+  await until(async () => (await archiveConditionsOf(node)).length === 0, 'the condition ends');
   t.match(await check(...file.flags), { code: 0 });
   t.match(await dqlited(['backup', 'list', ...from, ...file.flags]), {
     err: `key ${b} is no longer needed`,

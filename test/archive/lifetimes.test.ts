@@ -3,12 +3,12 @@
 import { cpSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { dqlited } from '../support/command-line.ts';
+import { dqlited, dqlitedOutput } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { lastingPort } from '../support/server-process.ts';
 import { nightlyOnly } from '../support/settings.ts';
-import { until } from '../support/until.ts';
+import { untilPassed } from '../support/until.ts';
 
 t.setTimeout(600_000);
 
@@ -27,11 +27,8 @@ async function siteFor(t: Test, interval = '100ms') {
   const archiving = ['--backup-to', archive, '--backup-interval', interval];
   let daemon = await startDaemon({ directory, port, flags: archiving });
   t.teardown(() => daemon.kill());
-  const must = async (...args: string[]): Promise<string> => {
-    const { code, err, out } = await dqlited([...args, '--servers', address]);
-    if (code !== 0) throw new Error(`dqlited ${args.join(' ')}: ${err}`);
-    return out.trim();
-  };
+  const must = async (...args: string[]) =>
+    (await dqlitedOutput([...args, '--servers', address])).trim();
   const site = {
     root,
     directory,
@@ -58,10 +55,7 @@ async function siteFor(t: Test, interval = '100ms') {
     /** Returns the flags that restore the present state. */
     moment: async () => {
       const ms = Date.now() + 1;
-      await until(
-        () => Date.now() > ms,
-        () => 'the moment has passed',
-      );
+      await untilPassed(ms);
       // A later write tells a restore at once that the archive covers the moment.
       await must('sql', 'clock', `PRAGMA user_version = ${ms % 1e9}`);
       await must('backup', 'snapshot');

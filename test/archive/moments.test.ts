@@ -9,10 +9,8 @@ import { temporaryDirectory } from '../support/daemon.ts';
 import { dumpHash } from '../support/dump-hash.ts';
 import { numberSetting, testSeed } from '../support/settings.ts';
 import { steadyDaemon } from '../support/steady-clock.ts';
-import { until } from '../support/until.ts';
+import { until, untilPassed } from '../support/until.ts';
 import { directoryPlace, hashOfFile, restoredFiles, sqlite3 } from './restored.ts';
-
-t.setTimeout(240_000);
 
 const seed = testSeed;
 const moments = numberSetting('MOMENTS', { short: 8, full: 8, nightly: 100 });
@@ -73,21 +71,15 @@ t.test('every moment of a run comes back, page by page', async (t) => {
       untilMs: Number.POSITIVE_INFINITY,
       hash: await dumpHash(daemon.address),
     });
-    await until(
-      () => Date.now() > fromMs,
-      () => 'the next millisecond',
-    );
+    await untilPassed(fromMs);
   }
   isOver = true;
   await background;
   const end = states.at(-1);
-  await until(
-    async () => {
-      const restored = await restoredFiles(t, location);
-      return hashOfFile(restored.get('app')) === end?.hash;
-    },
-    () => 'the archive has the last write',
-  );
+  await until(async () => {
+    const restored = await restoredFiles(t, location);
+    return hashOfFile(restored.get('app')) === end?.hash;
+  }, 'the archive has the last write');
 
   let wrong = 0;
   for (let i = 0; i < moments; i++) {

@@ -15,6 +15,7 @@ import { responses } from '../../src/protocol/responses.ts';
 import { Writer } from '../../src/protocol/words.ts';
 import { emptyDatabasePage } from '../../src/vfs/page-one.ts';
 import { bufferedText } from '../support/buffered-text.ts';
+import { outcomeOf } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
 import { program as executable, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
@@ -264,14 +265,7 @@ t.test('an unhandled rejection is reported in one line', async (t) => {
 
 function dqlitedProcess(args: readonly string[]): Promise<Ended> {
   const child = spawn(...outside(executable, args), { stdio: ['ignore', 'pipe', 'pipe'] });
-  let [out, err] = ['', ''];
-  child.stdout?.on('data', (bytes) => {
-    out += bytes;
-  });
-  child.stderr?.on('data', (bytes) => {
-    err += bytes;
-  });
-  return new Promise((resolve) => child.on('close', (code) => resolve({ code, out, err })));
+  return outcomeOf(child);
 }
 
 /** Makes a server listen until the test ends, and returns its address. */

@@ -1,9 +1,8 @@
 import { spawn } from 'node:child_process';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
-import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PassThrough, Readable } from 'node:stream';
 import t from 'tap';
@@ -15,7 +14,8 @@ import { flagOf, settingNames, settingOf, variableOf } from '../../src/settings/
 import { failedAt } from '../../src/wire/dialing/dial-error.ts';
 import { lookupError } from '../../src/wire/dialing/system-lookup.ts';
 import { bufferedText } from '../support/buffered-text.ts';
-import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { outcomeOf } from '../support/built-program.ts';
+import { daemonWith, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort } from '../support/server-process.ts';
 import { ciOnly, numberSetting } from '../support/settings.ts';
@@ -24,12 +24,10 @@ import { until } from '../support/until.ts';
 const [done, failed, misused] = [0, 1, 2];
 
 const root = join(import.meta.dirname, '../..');
-const directory = mkdtempSync(join(tmpdir(), 'dqlited-cli-'));
-t.teardown(() => rmSync(directory, { recursive: true, force: true }));
+const directory = await temporaryDirectory(t);
 
 const base = await temporaryDirectory(t);
-const daemon = await startDaemon({ directory: join(base, 'data') });
-t.teardown(() => daemon.kill());
+const daemon = await daemonWith(t, { directory: join(base, 'data') });
 
 interface Ended {
   readonly code: number | null;
@@ -52,15 +50,8 @@ function dqlitedProcess(args: readonly string[], variables = {}): Promise<Ended>
   // biome-ignore lint/style/noProcessEnv: the child inherits the environment
   const env = { ...process.env, ...variables };
   const child = spawn(...outside(join(root, 'bin/dqlited'), args), { cwd: directory, env });
-  let [out, err] = ['', ''];
-  child.stdout.on('data', (bytes) => {
-    out += bytes;
-  });
-  child.stderr.on('data', (bytes) => {
-    err += bytes;
-  });
   child.stdin.end();
-  return new Promise((resolve) => child.on('close', (code) => resolve({ code, out, err })));
+  return outcomeOf(child);
 }
 
 t.test('a command that is used wrongly ends with code 2 and a message', async (t) => {
@@ -196,10 +187,7 @@ t.test('a command gives up after one second in which every server refuses it', a
   t.teardown(() => unsubscribe('net.client.socket', countAttempt));
   const untilAttempts = (count: number) => {
     const wanted = attempts + count;
-    return until(
-      () => attempts >= wanted,
-      () => 'the command tries again',
-    );
+    return until(() => attempts >= wanted, 'the command tries again');
   };
 
   const cases: [string[], string][] = [
@@ -469,14 +457,13 @@ t.test('with one server', async (t) => {
 
 t.test('status and doctor read the data directory of a server', async (t) => {
   const dataDir = join(directory, 'server');
-  const daemon = await startDaemon({ directory: dataDir, id: 3 });
-  t.teardown(() => daemon.kill());
+  const daemon = await daemonWith(t, { directory: dataDir, id: 3 });
 
   const status = async () =>
     JSON.parse((await dqlited(['status', '--data-dir', dataDir, '--json'])).out);
   await until(
     async () => Object.values((await status()).longestTurns).every(({ because }) => because),
-    () => 'each thread has measured its first turn',
+    'each thread has measured its first turn',
   );
   t.match(await status(), {
     id: 3,

@@ -15,6 +15,7 @@ import {
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import t, { type Test } from 'tap';
+import { outcomeOf } from '../support/built-program.ts';
 import { outside } from '../support/outside.ts';
 import { nightlyOnly } from '../support/settings.ts';
 
@@ -67,14 +68,7 @@ function run(directory: string, args: string[] = [], script = 'bin/dqlited'): Pr
   const child = spawn(...outside(process.execPath, [join(directory, script), ...args]), {
     env: { PATH: `${tools}:/usr/bin/env-only`, HOME: directory },
   });
-  let [out, err] = ['', ''];
-  child.stdout?.on('data', (bytes) => {
-    out += bytes;
-  });
-  child.stderr?.on('data', (bytes) => {
-    err += bytes;
-  });
-  return new Promise((resolve) => child.on('close', (code) => resolve({ code, out, err })));
+  return outcomeOf(child);
 }
 
 t.test('a checkout is built once, even if two processes start at the same time', async (t) => {

@@ -12,10 +12,7 @@ t.test('after a lost transaction no statement runs until the transaction is ende
   await run('BEGIN');
   const connection = await runner.connect(undefined);
   server.disconnect();
-  await until(
-    () => !connection.usable,
-    () => 'the end of the connection',
-  );
+  await until(() => !connection.usable, 'the end of the connection');
 
   for (const sql of ['DELETE FROM a', 'DELETE FROM b', 'COMMIT']) {
     await t.rejects(run(sql), { message: /rolled back: run it again/ });

@@ -5,16 +5,15 @@ import { dirname, join } from 'node:path';
 import t from 'tap';
 import { connect } from '../../src/client/index.ts';
 import { TestAuthority } from '../support/certificates.ts';
-import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
-import { until } from '../support/until.ts';
+import { daemonWith, temporaryDirectory } from '../support/daemon.ts';
+import { untilLogged } from '../support/until.ts';
 
 t.test('a running client follows a change of the CA in its directory', async (t) => {
   const directory = await temporaryDirectory(t);
   const old = await TestAuthority.create(directory);
   const { flags } = await old.issue('server', true);
   const { files } = await old.issue('client', false);
-  const daemon = await startDaemon({ directory: join(directory, 'data'), flags });
-  t.teardown(() => daemon.kill());
+  const daemon = await daemonWith(t, { directory: join(directory, 'data'), flags });
   const url = `dqlite://${daemon.address}/app?tls=${dirname(files.ca)}`;
   const database = await connect(url);
   t.teardown(() => database.close());
@@ -30,10 +29,7 @@ t.test('a running client follows a change of the CA in its directory', async (t)
   await next.issue('client', false);
   await next.issue('server', true);
   process.kill(daemon.processId, 'SIGHUP');
-  await until(
-    () => daemon.log().includes('certificates changed'),
-    () => 'the server has its new certificate',
-  );
+  await untilLogged(daemon, 'certificates changed');
   await database.query('SELECT * FROM t').all();
   t.match(await database.exec('INSERT INTO t VALUES (1)'), { rowsAffected: 1 });
 });

@@ -5,8 +5,6 @@ import t from 'tap';
 import { ClientError, connect, libsqlClient } from '../../src/client/index.ts';
 import { databaseUrl } from './target.ts';
 
-t.setTimeout(300_000);
-
 const url = await databaseUrl();
 let count = 0;
 

@@ -6,11 +6,11 @@ import { type AddressInfo, createConnection, createServer } from 'node:net';
 import { join } from 'node:path';
 import type { BrowserContextOptions, Page } from 'playwright-core';
 import t, { type Test } from 'tap';
-import { connect } from '../../src/client/index.ts';
 import { browserProgram } from '../suites/interop/tools.ts';
 import { browserFor } from '../support/browser.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
+import { databaseFor } from '../support/database.ts';
 import { isNightly, nightlyOnly } from '../support/settings.ts';
 import { suspend } from '../support/suspend.ts';
 import { TestCluster } from '../support/test-cluster.ts';
@@ -65,8 +65,7 @@ t.test(
     const cluster = await TestCluster.of(t, isNightly ? 3 : 1);
     const leader = await cluster.leader();
     const followers = cluster.nodes.filter((node) => node !== leader);
-    const database = await connect({ servers: cluster.addresses, database: 'shop' });
-    t.teardown(() => database.close());
+    const database = await databaseFor(t, cluster.addresses, 'shop');
     await database.exec('CREATE TABLE t (v)');
     const stored = () => database.query('SELECT group_concat(v) FROM t').value();
     const ask = async (path: string, method = 'GET', body?: string) =>
@@ -151,16 +150,10 @@ t.test(
       await run(page, 'INSERT INTO t VALUES (2)', '1 row changed');
       await click(page, 'Run');
       const isAsked = () => page.getByRole('dialog').isVisible();
-      await until(
-        async () => (await isAsked()) || (await stored()) !== '1,2',
-        () => 'it reacts',
-      );
+      await until(async () => (await isAsked()) || (await stored()) !== '1,2', 'it reacts');
       t.equal(await stored(), '1,2');
       await click(page, 'Run again');
-      await until(
-        async () => (await stored()) === '1,2,2',
-        () => 'the script runs again',
-      );
+      await until(async () => (await stored()) === '1,2,2', 'the script runs again');
     });
 
     await t.test(

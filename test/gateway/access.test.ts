@@ -96,8 +96,7 @@ t.test('a refusal says who may not do what, and has a code', async (t) => {
 t.test('a stranger is told why, and its connection closes', async (t) => {
   const harness = await shop();
   const client = harness.connect(new GivenIdentity('stranger', roles.stranger));
-  client.send(request.leader());
-  t.match(show(await client.next()), /no entry/);
+  t.match(await client.ask(request.leader()), /no entry/);
   t.ok(client.closed);
 });
 
@@ -116,21 +115,18 @@ async function connected(harness: Harness, rights: GivenRights) {
 t.test('an open connection loses the right to write, and gets it back', async (t) => {
   const harness = await shop();
   const { client, identity } = await connected(harness, roles.shop);
-  client.send(request.prepare('INSERT INTO t VALUES (?)'));
-  await client.expect('statement');
+  await client.prepare('INSERT INTO t VALUES (?)');
   t.equal(await client.exec('INSERT INTO t VALUES (2)'), 'result 2 1');
 
   identity.become(roles.grafana);
   const refusal = 'failure 8 shop may only read "shop"';
   // Reuse the same SQL, whose compiled statement the session has cached.
   t.equal(await client.exec('INSERT INTO t VALUES (2)'), refusal);
-  client.send(request.exec(0, [3]));
-  t.equal(show(await client.next()), refusal);
+  t.equal(await client.ask(request.exec(0, [3])), refusal);
   t.equal(await client.query('SELECT count(*) FROM t'), '2');
 
   identity.become(roles.shop);
-  client.send(request.exec(0, [3]));
-  t.equal(show(await client.next()), 'result 3 1');
+  t.equal(await client.ask(request.exec(0, [3])), 'result 3 1');
 });
 
 t.test('a transaction ends when the right to write is taken away', async (t) => {

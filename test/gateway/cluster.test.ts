@@ -49,8 +49,7 @@ t.test('a leader that makes itself a spare names its successor', async (t) => {
   t.equal(show(await client.next()), 'server 3 c:3');
 
   harness.leaderOfVoters = undefined;
-  client.send(request.leader());
-  t.equal(show(await client.next()), 'server 0 ', 'the voters know no leader either');
+  t.equal(await client.ask(request.leader()), 'server 0 ', 'the voters know no leader either');
 });
 
 t.test('LEADER waits for a new leader, up to a limit', async (t) => {
@@ -63,8 +62,7 @@ t.test('LEADER waits for a new leader, up to a limit', async (t) => {
   const harness = new Harness({ configuration: { servers }, limits, following: true });
   harness.consensus.become({ leader });
   const client = harness.connect();
-  client.send(request.leader());
-  t.equal(show(await client.next()), 'server 2 b:2');
+  t.equal(await client.ask(request.leader()), 'server 2 b:2');
 
   harness.consensus.become({ leader: undefined });
   client.send(request.leader());
@@ -98,8 +96,7 @@ t.test('the clients of a server that serves no databases go to the next leader',
   const client = await harness.open();
   harness.machine.stop('its databases are wrong');
   t.match(await client.exec('SELECT 1'), /^failure 10 /, 'nobody else can lead');
-  client.send(request.open('test.db', 0n));
-  t.match(show(await client.next()), /^failure 10 /);
+  t.match(await client.ask(request.open('test.db', 0n)), /^failure 10 /);
 
   harness.consensus.become({ transferring: true });
   client.send(request.open('test.db', 0n));
@@ -108,8 +105,7 @@ t.test('the clients of a server that serves no databases go to the next leader',
   const leader = { id: 2n as ServerId, address: 'b:2' };
   harness.consensus.become({ state: 'follower', leader, ready: false, transferring: false });
   t.match(show(await client.next()), /^failure 10250 /);
-  client.send(request.open('test.db', 0n));
-  t.match(show(await client.next()), /^failure 10250 /);
+  t.match(await client.ask(request.open('test.db', 0n)), /^failure 10250 /);
 });
 
 t.test('only the leader answers LOGS', async (t) => {
@@ -129,11 +125,9 @@ t.test('only the leader answers LOGS', async (t) => {
   harness.memberLogs = logs;
   client.send(frame(16, uint64(1), 128));
   t.strictSame(await client.next(), { kind: 'logs', logs });
-  client.send(frame(16, uint64(2), 128));
-  t.equal(show(await client.next()), 'failure 1005 unrecognized cluster format');
+  t.equal(await client.ask(frame(16, uint64(2), 128)), 'failure 1005 unrecognized cluster format');
   harness.consensus.loseLeadership();
-  client.send(frame(16, uint64(1), 128));
-  t.equal(show(await client.next()), 'failure 10250 not leader');
+  t.equal(await client.ask(frame(16, uint64(1), 128)), 'failure 10250 not leader');
 });
 
 t.test('DESCRIBE returns the weight that WEIGHT has set, also on a follower', async (t) => {

@@ -191,8 +191,7 @@ t.test('clients cannot reach the database of the settings, and it takes no place
   ];
   for (const [message, refusal] of refusals) {
     const client = harness.connect();
-    client.send(message);
-    t.match(show(await client.next()), refusal);
+    t.match(await client.ask(message), refusal);
   }
   t.match(await (await harness.open('second')).exec('CREATE TABLE t(x)'), /^result/);
 });
@@ -218,8 +217,7 @@ t.test(
     await app.exec('CREATE TABLE t(x)');
     t.strictSame(machine.settings.of('app'), defaults, 'its rows are not taken for settings');
     t.ok([...machine.visibleReplicas()].some(({ database }) => database.name === name));
-    app.send(change('app', 'changes', 'on'));
-    t.match(show(await app.next()), /^failure 14 .*database rename/);
+    t.match(await app.ask(change('app', 'changes', 'on')), /^failure 14 .*database rename/);
     const old = await harness.open(name);
     await old.exec('INSERT INTO notes VALUES (1, 2, 3)');
     await old.exec(drop);

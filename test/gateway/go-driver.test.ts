@@ -48,8 +48,7 @@ for (const moving of ['none', 'all'] as const) {
       const harness = new Harness({ moving, limits: { busyTimeoutMs: 0 } });
       const [go, other] = [await harness.open(), await harness.open()];
       await go.exec(schema);
-      go.send(request.prepare(insert));
-      const { statement } = await go.expect('statement');
+      const { statement } = await go.prepare(insert);
       for (const requests of leftovers) {
         for (const end of ['ROLLBACK', 'BEGIN; COMMIT']) {
           // A BEGIN may also find the transaction that an earlier failure has left.
@@ -59,8 +58,7 @@ for (const moving of ['none', 'all'] as const) {
           t.match(await go.exec(insert), abandoned);
           t.match(await go.query(`${insert} RETURNING a`), abandoned);
           t.match(await go.query(count), abandoned);
-          go.send(request.exec(statement));
-          t.match(show(await go.next()), abandoned);
+          t.match(await go.ask(request.exec(statement)), abandoned);
           t.match(await go.exec(end), ok);
           t.equal(await go.query(count), '0');
         }

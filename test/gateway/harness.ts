@@ -371,9 +371,20 @@ export class Client implements Output {
     return response as Extract<Response, { kind: K }>;
   }
 
-  async exec(sql: string, ...values: Parameter[]): Promise<string> {
-    this.send(request.execSql(sql, values));
+  /** Sends a request, and returns its response as `show` formats it. */
+  async ask(message: Buffer): Promise<string> {
+    this.send(message);
     return show(await this.next());
+  }
+
+  /** Prepares a statement, or throws if that fails. */
+  prepare(sql: string): Promise<Extract<Response, { kind: 'statement' }>> {
+    this.send(request.prepare(sql));
+    return this.expect('statement');
+  }
+
+  exec(sql: string, ...values: Parameter[]): Promise<string> {
+    return this.ask(request.execSql(sql, values));
   }
 
   async query(sql: string, ...values: Parameter[]): Promise<string> {

@@ -26,8 +26,7 @@ function requestsWith(sql: string, values: readonly Parameter[]) {
 t.test('with a wrong number of parameters every request fails and runs nothing', async (t) => {
   const client = await open();
   const sql = 'INSERT INTO t VALUES (?, ?)';
-  client.send(request.prepare(sql));
-  await client.expect('statement');
+  await client.prepare(sql);
   for (const values of [[], [1], [1, 2, 3]]) {
     for (const [kind, message] of Object.entries(requestsWith(sql, values))) {
       client.send(message);
@@ -80,12 +79,10 @@ t.test('SQL, names and text parameters with a NUL character are refused', async 
     request.prepare('SELECT 12345678\0, 2'),
     request.dump('test.db\0x'),
   ]) {
-    client.send(message);
-    t.equal(show(await client.next()), nul);
+    t.equal(await client.ask(message), nul);
   }
   const other = client.harness.connect();
-  other.send(request.open('other\0x'));
-  t.equal(show(await other.next()), nul);
+  t.equal(await other.ask(request.open('other\0x')), nul);
   t.equal(await client.query('SELECT count(*) FROM t'), '0', 'nothing was stored');
 });
 

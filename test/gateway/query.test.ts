@@ -137,8 +137,7 @@ t.test('a prepared statement follows all changes of the schema', async (t) => {
   const harness = new Harness();
   const [a, b] = [await harness.open(), await harness.open()];
   await a.exec('CREATE TABLE t(a, b, c); INSERT INTO t VALUES (1, 2, 3)');
-  a.send(request.prepare('SELECT * FROM t'));
-  await a.expect('statement');
+  await a.prepare('SELECT * FROM t');
   for (const [sql, columns, row] of [
     ['SELECT 1 WHERE 0', ['a', 'b', 'c'], '1|2|3'],
     ['ALTER TABLE t ADD COLUMN d DEFAULT 4', ['a', 'b', 'c', 'd'], '1|2|3|4'],
@@ -153,8 +152,7 @@ t.test('a prepared statement follows all changes of the schema', async (t) => {
   await b.exec('DROP TABLE t');
   a.send(request.query(0));
   t.equal(await a.rows(), 'failure 1 no such table: t');
-  a.send(request.exec(0));
-  t.equal(show(await a.next()), 'failure 1 no such table: t');
+  t.equal(await a.ask(request.exec(0)), 'failure 1 no such table: t');
 });
 
 t.test('during a long query other clients can write', async (t) => {
@@ -194,8 +192,7 @@ t.test('INTERRUPT has no effect after another request, or after the last row', a
   t.equal((await client.rows()).split(' ').length, 1000);
   t.equal(show(await client.next()), 'welcome');
   t.equal(show(await client.next()), 'empty');
-  client.send(request.interrupt());
-  t.equal(show(await client.next()), 'empty');
+  t.equal(await client.ask(request.interrupt()), 'empty');
 });
 
 const endlessCount =
@@ -211,8 +208,7 @@ t.test(
     let passedMs = 0;
     clock.now = () => (now() + passedMs++) as ReturnType<typeof now>;
     client.arriving = request.interrupt();
-    client.send(request.querySql(endlessCount));
-    t.equal(show(await client.next()), 'empty');
+    t.equal(await client.ask(request.querySql(endlessCount)), 'empty');
     t.equal(client.messages.length, 0);
     t.equal(await client.query('SELECT count(*) FROM t'), '10');
   },
@@ -292,8 +288,7 @@ t.test(
     const tables = Array.from({ length: 500 }, (_, i) => `CREATE TABLE t${i}(a, b, c);`);
     t.match(await other.exec(`BEGIN;${tables.join('')}COMMIT`), /^result/);
     passedMs += 100_000;
-    client.send(request.prepare('SELECT count(*) FROM t'));
-    t.equal(show(await client.next()), 'statement 0 0');
+    t.equal(await client.ask(request.prepare('SELECT count(*) FROM t')), 'statement 0 0');
   },
 );
 
@@ -313,8 +308,7 @@ t.test('DUMP works on a follower, and holds only a part of the file in memory', 
   t.equal(image.toString('latin1', 0, 15), 'SQLite format 3');
   t.strictSame(files[1], { name: 'test.db-wal', content: Buffer.alloc(0) });
   t.equal(show(await client.next()), 'welcome');
-  client.send(request.dump('unknown'));
-  t.equal(show(await client.next()), 'failure 1002 database does not exists');
+  t.equal(await client.ask(request.dump('unknown')), 'failure 1002 database does not exists');
 });
 
 t.test('a client that does not read its dump in time is closed', async (t) => {
@@ -357,8 +351,7 @@ t.test('PRAGMA delete_database removes a database when its last client has gone'
   await client.exec('BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT');
   t.match(await client.query('SELECT * FROM t'), /no such table/);
   client.session.close();
-  other.send(request.dump('test.db'));
-  t.equal(show(await other.next()), 'failure 1002 database does not exists');
+  t.equal(await other.ask(request.dump('test.db')), 'failure 1002 database does not exists');
   const again = await harness.open();
   t.equal(await again.exec('CREATE TABLE t(a)'), 'result 0 0');
 });
@@ -388,8 +381,7 @@ t.test(
     t.equal(harness.engineFailures.length, 1);
     for (const client of [a, b, c, d]) {
       t.equal(await client.exec('COMMIT'), 'failure 12 no database opened');
-      client.send(request.open('test.db'));
-      t.equal(show(await client.next()), 'database');
+      t.equal(await client.ask(request.open('test.db')), 'database');
     }
     t.equal(await b.query('SELECT count(*) FROM t'), '0');
     t.equal(await b.exec('INSERT INTO t VALUES (2)'), 'result 1 1');

@@ -1,7 +1,7 @@
 import t from 'tap';
 import { request } from '../support/wire.ts';
 import { breakable, hurry } from './disturbances.ts';
-import { type Client, show } from './harness.ts';
+import type { Client } from './harness.ts';
 import { type Observed, observed } from './readers-harness.ts';
 
 const numbers = 'WITH RECURSIVE n(i) AS (VALUES(1) UNION ALL SELECT i+1 FROM n LIMIT 5000)';
@@ -84,15 +84,13 @@ t.test('on a read connection each statement has its own timeout', async (t) => {
   t.match(await two.exec(`BEGIN;${tables.join('')}COMMIT`), /^result/);
   t.equal(await one.query(count), '5000');
   hurry(seen.harness, 2000);
-  one.send(request.prepare(count));
-  t.equal(show(await one.next()), 'statement 0 0');
+  t.equal(await one.ask(request.prepare(count)), 'statement 0 0');
 });
 
 t.test('a slow read on a read connection is reported with its text and rows', async (t) => {
   const seen = observed({ limits: { slowStatementMs: 100 } });
   const [one] = await filled(seen);
-  one.send(request.prepare(`${numbers} SELECT i FROM n`));
-  await one.expect('statement');
+  await one.prepare(`${numbers} SELECT i FROM n`);
   hurry(seen.harness, 60);
   one.send(request.query(0, []));
   t.equal((await one.rows()).split(' ').length, 5000);
@@ -157,8 +155,7 @@ t.test('after an engine has broken, its read connections are not used any more',
   t.equal(gateway.shared.statementCaches.count, 0);
   t.equal(engineFailures.length, 1);
   for (const client of [one, two]) {
-    client.send(request.open('test.db'));
-    t.equal(show(await client.next()), 'database');
+    t.equal(await client.ask(request.open('test.db')), 'database');
     t.equal(await client.query(count), '5000');
   }
   t.match(seen.ran.slice(-2), [/^reader 3/, /^reader 3/]);

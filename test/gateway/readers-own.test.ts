@@ -38,8 +38,7 @@ for (const text of temporary) {
   t.test(`only its own session sees the result of ${text}`, async (t) => {
     const { one, two } = await opened();
     for (const client of [one, two]) {
-      client.send(request.prepare('SELECT count(*) FROM t'));
-      await client.expect('statement');
+      await client.prepare('SELECT count(*) FROM t');
     }
     t.match(await one.exec(text), /^result/);
     for (const client of [one, two]) client.send(request.query(0, []));
@@ -111,8 +110,7 @@ t.test('functions like changes() return the values of the own session', async (t
   }
   t.equal(await one.query('SELECT (SELECT max(a) FROM v)'), '3');
   t.equal(await one.query('SELECT a FROM t WHERE rowid = (SELECT a FROM v)'), 'c');
-  one.send(request.prepare('SELECT changes()'));
-  await one.expect('statement');
+  await one.prepare('SELECT changes()');
   one.send(request.query(0, []));
   t.equal(await one.rows(), '3');
 });
@@ -125,8 +123,7 @@ t.test(
     const text = 'SELECT * FROM v';
     for (const client of [one, two]) {
       t.equal(await client.query(text), '0');
-      client.send(request.prepare(text));
-      await client.expect('statement');
+      await client.prepare(text);
       client.send(request.query(0, []));
       t.equal(await client.rows(), '0');
     }

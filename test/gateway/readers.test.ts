@@ -24,8 +24,7 @@ t.test('reads of two sessions share a read connection and its compiled statement
   t.equal(await one.query(point, 1), '1');
   t.equal(await two.query(point, 2), '2');
   for (const client of [one, two]) {
-    client.send(request.prepare(point));
-    await client.expect('statement');
+    await client.prepare(point);
     client.send(request.query(0, [3]));
     t.equal(await client.rows(), '3');
     client.send(request.query(0, [3, 4]));

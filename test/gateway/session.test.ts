@@ -61,8 +61,7 @@ t.test(
     const stranger = harness.connect();
     stranger.send(header(4096));
     t.equal(await stranger.next(), undefined, 'before OPEN 4096 bytes are allowed');
-    stranger.send(Buffer.alloc(4088));
-    t.equal(show(await stranger.next()), 'failure 12 no database opened');
+    t.equal(await stranger.ask(Buffer.alloc(4088)), 'failure 12 no database opened');
     stranger.send(header(4104));
     t.equal(
       show(await stranger.next()),
@@ -98,8 +97,7 @@ t.test('after an unknown request or schema the connection stays open', async (t)
     [frame(8, Buffer.concat([uint64(0), text('')]), 9), 'failure 1 unrecognized schema version'],
   ];
   for (const [bytes, response] of cases) {
-    client.send(bytes);
-    t.equal(show(await client.next()), response);
+    t.equal(await client.ask(bytes), response);
   }
 });
 
@@ -107,10 +105,8 @@ t.test('a database may have any name, except none and :memory:', async (t) => {
   const harness = new Harness();
   for (const name of ['', ':memory:']) {
     const client = harness.connect();
-    client.send(request.open(name));
-    t.match(show(await client.next()), /^failure 14 a database needs a name/);
-    client.send(request.open('usable'));
-    t.equal(show(await client.next()), 'database');
+    t.match(await client.ask(request.open(name)), /^failure 14 a database needs a name/);
+    t.equal(await client.ask(request.open('usable')), 'database');
   }
   for (const name of ['../x', 'a-wal', 'a-journal', 'file:x?mode=memory', 'λ', 'n'.repeat(504)]) {
     const client = await harness.open(name);
@@ -121,8 +117,7 @@ t.test('a database may have any name, except none and :memory:', async (t) => {
 t.test('PREPARE gives the lowest free id, and a finalized id is unknown', async (t) => {
   const client = await new Harness({ limits: { maxStatementsPerSession: 3 } }).open();
   const prepare = async (sql: string) => {
-    client.send(request.prepare(sql));
-    return show(await client.next());
+    return await client.ask(request.prepare(sql));
   };
   t.equal(await prepare('SELECT 1'), 'statement 0 0');
   t.equal(await prepare('SELECT ?5'), 'statement 1 5');
@@ -133,17 +128,14 @@ t.test('PREPARE gives the lowest free id, and a finalized id is unknown', async 
     'failure 7 too many prepared statements on this connection: see --max-statements',
   );
   for (const id of [0, 1]) {
-    client.send(request.finalize(id));
-    t.equal(show(await client.next()), 'empty');
+    t.equal(await client.ask(request.finalize(id)), 'empty');
   }
   for (const gone of [request.exec(1), request.query(0), request.finalize(1), request.exec(99)]) {
-    client.send(gone);
-    t.equal(show(await client.next()), 'failure 12 no statement with the given id');
+    t.equal(await client.ask(gone), 'failure 12 no statement with the given id');
   }
   t.equal(await prepare('SELECT 5'), 'statement 0 0');
   t.equal(await prepare('SELECT 6'), 'statement 1 0');
-  client.send(frame(7, uint32(1, 0)));
-  t.equal(show(await client.next()), 'failure 12 no database opened');
+  t.equal(await client.ask(frame(7, uint32(1, 0))), 'failure 12 no database opened');
 });
 
 t.test('with schema 1 a request can have 300 parameters', async (t) => {

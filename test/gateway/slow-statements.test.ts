@@ -55,8 +55,7 @@ t.test('the time that a write waits for its commit is reported', async (t) => {
   const harness = new Harness({ limits });
   const client = await harness.open();
   await client.exec('CREATE TABLE t(a)');
-  client.send(request.prepare('INSERT INTO t VALUES (?), (?)'));
-  await client.expect('statement');
+  await client.prepare('INSERT INTO t VALUES (?), (?)');
   harness.consensus.committing = false;
   client.send(request.exec(0, ['secret', 2]));
   await harness.advance(400);
@@ -79,8 +78,7 @@ t.test('a slow write that fails is reported without a number of rows', async (t)
   const harness = new Harness({ limits });
   const client = await harness.open();
   await client.exec('CREATE TABLE t(a)');
-  client.send(request.prepare('INSERT INTO t VALUES (1)'));
-  await client.expect('statement');
+  await client.prepare('INSERT INTO t VALUES (1)');
   const other = await harness.open();
   harness.consensus.committing = false;
   client.send(request.exec(0, []));

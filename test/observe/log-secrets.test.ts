@@ -13,9 +13,9 @@ import { nodeWarning } from '../../src/runtime/process/node-warnings.ts';
 import { hashPassword } from '../../src/security/access/password-hash.ts';
 import { TestAuthority } from '../support/certificates.ts';
 import { dqlited } from '../support/command-line.ts';
-import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { daemonWith, temporaryDirectory } from '../support/daemon.ts';
 import { refuseSecrets } from '../support/secrets.ts';
-import { until } from '../support/until.ts';
+import { untilLogged } from '../support/until.ts';
 
 const directory = await temporaryDirectory(t);
 const server = await (await TestAuthority.create(directory)).issue('server', true);
@@ -85,8 +85,7 @@ t.test(
     });`,
     );
     const flags = [...server.flags, '--access', access, '--log-level', 'trace'];
-    const daemon = await startDaemon({ directory: join(directory, 'data'), flags, preload });
-    t.teardown(() => daemon.kill());
+    const daemon = await daemonWith(t, { directory: join(directory, 'data'), flags, preload });
     const curl = async (login, path, sql, ...more) => {
       const args = [
         ...more,
@@ -109,10 +108,7 @@ t.test(
     await t.rejects(connect({ servers: [daemon.address], database: 'app', ...swapped }));
     t.notMatch(daemon.log(), nodeWarning, 'a long answer causes no warning');
     await curl('boss:let me do', '/app?warn', 'SELECT 1');
-    await until(
-      () => daemon.log().includes('MaxListenersExceededWarning'),
-      () => daemon.log(),
-    );
+    await untilLogged(daemon, 'MaxListenersExceededWarning');
     t.doesNotThrow(() => refuseSecrets(daemon.log()));
   },
 );

@@ -1,17 +1,15 @@
 import t from 'tap';
-import { connect } from '../../src/client/index.ts';
 import { auditOf } from '../support/audit.ts';
 import { dqlited } from '../support/command-line.ts';
-import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
-import { until } from '../support/until.ts';
+import { daemonWith, temporaryDirectory } from '../support/daemon.ts';
+import { databaseFor } from '../support/database.ts';
+import { until, untilLogged } from '../support/until.ts';
 
 t.test('the commands that look into a running server, and change it', async (t) => {
   const directory = await temporaryDirectory(t);
-  const daemon = await startDaemon({ directory });
-  t.teardown(() => daemon.kill());
+  const daemon = await daemonWith(t, { directory });
   const run = (...args: string[]) => dqlited([...args, '--data-dir', directory]);
-  const database = await connect({ servers: [daemon.address], database: 'app' });
-  t.teardown(() => database.close());
+  const database = await databaseFor(t, [daemon.address], 'app');
   await database.exec('CREATE TABLE t (x)');
 
   const sql = 'WITH c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c) SELECT max(x) FROM c';
@@ -61,11 +59,7 @@ t.test('the commands that look into a running server, and change it', async (t) 
     await run('kill', String(slow?.id));
     await interrupted;
   };
-  const logged = (mark: string): Promise<void> =>
-    until(
-      () => daemon.log().includes(`run_${mark}`),
-      () => daemon.log(),
-    );
+  const logged = (mark: string): Promise<void> => untilLogged(daemon, `run_${mark}`);
   await runSlow('one');
   await logged('one');
   await run('settings', 'log-level', 'error');

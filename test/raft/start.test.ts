@@ -7,41 +7,33 @@ import { released } from '../../src/raft/released-entry.ts';
 import { plainFormat } from '../../src/raft/state-format.ts';
 import type { Entry, Index, Instant, ServerId, Term } from '../../src/raft/types.ts';
 
+const term = 1 as Term;
+const now = 0 as Instant;
+const vote = { term, votedFor: undefined };
+const self = { id: 1n as ServerId, address: 'host1', role: 'voter' as const };
+const servers = [self, { ...self, id: 2n as ServerId, address: 'host2' }];
+
 t.test('a server that starts with a long log takes no snapshot before it has applied it', (t) => {
-  const servers = [1n, 2n].map((id) => ({
-    id: id as ServerId,
-    address: `host${id}`,
-    role: 'voter' as const,
-  }));
-  const term = 1 as Term;
   const entries: Entry[] = [
     { index: 1 as Index, term, type: 'change', data: encodeConfiguration({ servers }) },
     { index: 2 as Index, term, type: 'command', data: Buffer.alloc(64) },
   ];
   const options = raftOptions({ id: 1n as ServerId, snapshotThresholdBytes: 8 });
-  const now = 0 as Instant;
-  const start = { now, vote: { term, votedFor: undefined }, snapshot: undefined, entries };
+  const start = { now, vote, snapshot: undefined, entries };
   const raft = new Raft(options, start, seededRandom(1));
   t.equal(raft.step({ type: 'tick' }, now).takeSnapshot, undefined);
   t.end();
 });
 
 t.test('damaged files need a new snapshot, even if nothing was written since the last one', (t) => {
-  const servers = [1n, 2n].map((id) => ({
-    id: id as ServerId,
-    address: `host${id}`,
-    role: 'voter' as const,
-  }));
-  const term = 1 as Term;
   const snapshot = {
     index: 7 as Index,
     term,
     configurationIndex: 1 as Index,
     configuration: { servers },
   };
-  const now = 0 as Instant;
   const options = raftOptions({ id: 1n as ServerId });
-  const start = { now, vote: { term, votedFor: undefined }, snapshot, entries: [] };
+  const start = { now, vote, snapshot, entries: [] };
   const raft = new Raft(options, start, seededRandom(1));
   t.equal(raft.step({ type: 'tick' }, now).takeSnapshot, undefined);
   t.equal(raft.step({ type: 'filesDamaged' }, now).takeSnapshot?.index, 7);
@@ -54,8 +46,6 @@ t.test('damaged files need a new snapshot, even if nothing was written since the
 });
 
 t.test('entries that are only on the disk are applied when they are read', (t) => {
-  const term = 1 as Term;
-  const self = { id: 1n as ServerId, address: 'host1', role: 'voter' as const };
   const change = { type: 'change' as const, data: encodeConfiguration({ servers: [self] }) };
   const whole = (index: number, rest: Pick<Entry, 'data' | 'type'>): Entry => ({
     index: index as Index,
@@ -68,8 +58,6 @@ t.test('entries that are only on the disk are applied when they are read', (t) =
     released(whole(2, command), plainFormat),
     released(whole(3, command), plainFormat),
   ];
-  const now = 0 as Instant;
-  const vote = { term, votedFor: undefined };
   const start = { now, vote, snapshot: undefined, entries: [whole(4, command)], older };
   const raft = new Raft(raftOptions({ id: self.id }), start, seededRandom(1));
   const applied: number[] = [];
@@ -94,16 +82,12 @@ t.test('entries that are only on the disk are applied when they are read', (t) =
 });
 
 t.test('the first snapshot after a start has only the oldest part of a long log', (t) => {
-  const term = 1 as Term;
-  const self = { id: 1n as ServerId, address: 'host1', role: 'voter' as const };
   const configuration = encodeConfiguration({ servers: [self] });
   const entries: Entry[] = [{ index: 1 as Index, term, type: 'change', data: configuration }];
   for (let index = 2; index <= 20; index++) {
     entries.push({ index: index as Index, term, type: 'command', data: Buffer.alloc(1024) });
   }
   const options = raftOptions({ id: self.id, snapshotThresholdBytes: 4096 });
-  const now = 0 as Instant;
-  const vote = { term, votedFor: undefined };
   const raft = new Raft(options, { now, vote, snapshot: undefined, entries }, seededRandom(1));
   const applied: number[] = [];
   const snapshots: number[] = [];

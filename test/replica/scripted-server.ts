@@ -100,8 +100,7 @@ export class ScriptedServer {
   }
 
   advance(ms = 0): void {
-    const untilMs = this.clock.now() + ms;
-    while (this.clock.runNext(untilMs));
+    this.clock.advance(ms);
   }
 
   /** Names the database of each proposal so far, followed by its number if it is a part. */

@@ -19,13 +19,6 @@ export class TurnClock extends VirtualClock {
     this.turns++;
     super.nextTurn(run);
   }
-
-  /** Advances the time, and lets the tasks that wait for it run. */
-  async elapse(durationMs = 0): Promise<void> {
-    const untilMs = this.now() + durationMs;
-    do await new Promise((resolve) => setImmediate(resolve));
-    while (this.runNext(untilMs));
-  }
 }
 
 /** Builds page 1 with the given fields in its header. */

@@ -5,12 +5,10 @@ import { cpSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import t, { type Test } from 'tap';
 import { dqlited } from '../support/command-line.ts';
-import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
+import { daemonFor, daemonWith, temporaryDirectory } from '../support/daemon.ts';
 import { nightlyOnly } from '../support/settings.ts';
-import { until } from '../support/until.ts';
+import { untilPassed } from '../support/until.ts';
 import { Caller, ops, siteFlags, tokenFor } from './tenant-site.ts';
-
-t.setTimeout(300_000);
 
 const archive = await temporaryDirectory(t);
 const flags = await siteFlags(t);
@@ -51,10 +49,7 @@ await period(async () => {
   issue('renamed from', 'source');
 });
 const pointMs = Date.now() + 1;
-await until(
-  async () => Date.now() > pointMs,
-  () => 'the point has passed',
-);
+await untilPassed(pointMs);
 const at = ['--at', new Date(pointMs).toISOString()];
 
 // A restore needs an intact entry after its point, to know where to stop.
@@ -106,13 +101,12 @@ async function restore(t: Test, from: string, args: string[], serverFlags: strin
   const where = ['--address', address, '--servers', address, directory];
   const { code, err } = await dqlited(['restore', '--from', from, ...args, ...where]);
   t.equal(code, 0, err);
-  const server = await startDaemon({
+  const server = await daemonWith(t, {
     directory,
     id: 'generated',
     port,
     flags: [...flags, ...serverFlags],
   });
-  t.teardown(() => server.kill());
   const revoked = /created after that point: (.*)/.exec(err)?.[1].split(', ') ?? [];
   const reused = /the earlier ones again: ([^;]*)/.exec(err)?.[1];
   const lifts = [...err.matchAll(/until you run: dqlited (.*)/g)].map(([, words]) => words);

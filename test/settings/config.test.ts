@@ -1,5 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { parseAddress } from '../../src/base/address.ts';
@@ -14,9 +13,9 @@ import {
   settingOf,
   variableOf,
 } from '../../src/settings/options.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
 
-const directory = mkdtempSync(join(tmpdir(), 'dqlited-config-'));
-t.teardown(() => rmSync(directory, { recursive: true }));
+const directory = await temporaryDirectory(t);
 
 const identity = { id: 1n as ServerId, address: '127.0.0.1:9001' };
 

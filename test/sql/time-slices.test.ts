@@ -36,8 +36,7 @@ class Bench {
       const running = statements.filter(({ taker }) => taker.state !== sliceState.wait);
       max = Math.max(max, running.length);
       for (const statement of running) statement.ranMs++;
-      const next = this.clock.now() + 1;
-      while (this.clock.runNext(next));
+      this.clock.advance(1);
     }
     return max;
   }

@@ -14,8 +14,6 @@ import { TokenSigner } from '../support/tokens.ts';
 import { until } from '../support/until.ts';
 import { ask, HranaSocket } from '../support/web-client.ts';
 
-t.setTimeout(300_000);
-
 const callsOf = ({ statements }: StatementReport): Record<string, number> =>
   Object.fromEntries(statements.map(({ calls, sql }) => [sql, calls]));
 
@@ -191,10 +189,7 @@ t.test('a tenant sees and resets only its own databases', async (t) => {
   const namesIn = ({ out }: { out: string }): string[] =>
     (JSON.parse(out) as StatementReport).statements.map(({ database }) => database).sort();
   const all = () => dqlited(['statements', '--json', '--data-dir', second.directory]);
-  await until(
-    async () => namesIn(await all()).length === 3,
-    () => 'the second server has joined',
-  );
+  await until(async () => namesIn(await all()).length === 3, 'the second server has joined');
 
   t.match(await ask(`http://${second.address}/api/statements`), { status: 401 });
   t.strictSame(namesIn(await asTenant('--json')), ['mine', 'shared']);

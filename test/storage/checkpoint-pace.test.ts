@@ -18,18 +18,13 @@ function watched() {
   const asked: number[] = [];
   const from = { logBytes: dueBytes, dataBytes: large };
   const pace = new CheckpointPace(clock, from, () => asked.push(clock.now()));
-  const pass = (ms: number): void => {
-    const end = clock.now() + ms;
-    clock.after(ms, () => {});
-    while (clock.runNext(end));
-  };
-  return { asked, pace, pass };
+  return { asked, clock, pace };
 }
 
 t.test('a server asks once for a checkpoint when its log has grown enough', (t) => {
-  const { asked, pace, pass } = watched();
+  const { asked, clock, pace } = watched();
   pace.startsWith(large, ofSize(600));
-  pass(5000);
+  clock.advance(5000);
   pace.recordAppend(ofSize(399));
   t.strictSame(asked, []);
   pace.recordAppend(ofSize(1));
@@ -39,52 +34,52 @@ t.test('a server asks once for a checkpoint when its log has grown enough', (t) 
 });
 
 t.test('a start with a long log goes first', (t) => {
-  const { asked, pace, pass } = watched();
+  const { asked, clock, pace } = watched();
   pace.startsWith(large, ofSize(dueBytes));
-  pass(5000);
+  clock.advance(5000);
   t.strictSame(asked, [minPauseMs]);
   t.end();
 });
 
 t.test('the pause after a checkpoint is a multiple of its duration', async (t) => {
-  const { asked, pace, pass } = watched();
+  const { asked, clock, pace } = watched();
   await pace.around(large, async () => {
     pace.recordAppend(ofSize(dueBytes));
-    pass(3000);
+    clock.advance(3000);
     return 1;
   });
-  pass(60_000);
+  clock.advance(60_000);
   t.strictSame(asked, [3000 + 3000 * pauseFactor], 'also when nothing is written any more');
 });
 
 t.test('a server without a checkpoint asks for none', async (t) => {
-  const { asked, pace, pass } = watched();
+  const { asked, clock, pace } = watched();
   pace.recordAppend(ofSize(dueBytes));
-  pass(5000);
+  clock.advance(5000);
   pace.startsWith(large, []);
   await pace.around(large, async () => undefined);
   pace.recordAppend(ofSize(dueBytes));
-  pass(5000);
+  clock.advance(5000);
   t.strictSame(asked, []);
 });
 
 t.test('small databases get no early checkpoints', async (t) => {
-  const { asked, pace, pass } = watched();
+  const { asked, clock, pace } = watched();
   pace.startsWith(large - 1, ofSize(dueBytes));
-  pass(5000);
+  clock.advance(5000);
   await pace.around(large - 1, async () => 1);
   pace.recordAppend(ofSize(dueBytes));
-  pass(5000);
+  clock.advance(5000);
   t.strictSame(asked, []);
 });
 
 t.test('a closed store leaves no timer', async (t) => {
-  const { asked, pace, pass } = watched();
+  const { asked, clock, pace } = watched();
   await pace.around(large, async () => {
     pace.close();
     pace.recordAppend(ofSize(dueBytes));
     return 1;
   });
-  pass(5000);
+  clock.advance(5000);
   t.strictSame(asked, []);
 });

@@ -1,12 +1,11 @@
-import { mkdtemp, readdir, rm } from 'node:fs/promises';
-import { tmpdir } from 'node:os';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import t from 'tap';
 import { checkDisk } from '../../src/admin/offline/disk-check.ts';
 import { dqlited as runCommand } from '../support/command-line.ts';
+import { temporaryDirectory } from '../support/daemon.ts';
 
-const directory = await mkdtemp(join(tmpdir(), 'dqlited-check-'));
-t.teardown(() => rm(directory, { recursive: true, force: true }));
+const directory = await temporaryDirectory(t);
 
 const dqlited = (...args: string[]) => runCommand(args);
 

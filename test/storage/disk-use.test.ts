@@ -67,10 +67,7 @@ t.test('an enlarged checkpoint shrinks before the next snapshot', async (t) => {
   const server = new Server(new MemoryDisk([directory]));
   await server.start();
   await change(server, pageCount);
-  await until(
-    async () => (await snapshotsOf(server)) !== '',
-    () => 'no snapshot is written',
-  );
+  await until(async () => (await snapshotsOf(server)) !== '', 'no snapshot is written');
   const first = await snapshotsOf(server);
   const reader = await server.store.openSnapshot(metaAt(server.index, 1));
   for (const count of [160, 160]) await change(server, count);
@@ -89,10 +86,7 @@ t.test(
     await server.start();
     const size = 4200;
     t.equal(await change(server, size, size), size * pageBytes);
-    await until(
-      async () => (await snapshotsOf(server)) !== '',
-      () => 'no snapshot is written',
-    );
+    await until(async () => (await snapshotsOf(server)) !== '', 'no snapshot is written');
     const weight = weightOf(entry(1, 1, delta));
     await logDeltas(server, Math.ceil((2 * size * pageBytes) / weight));
     t.equal(await change(server, 10, size), 10 * pageBytes);

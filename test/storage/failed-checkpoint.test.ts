@@ -32,17 +32,11 @@ t.test(
     await server.snapshot();
     t.equal(server.pages.memory.dirtyPages, 80, 'the checkpoint has failed');
     t.equal(server.pages.awaitsCheckpoint, false);
-    await until(
-      () => server.retries > 0,
-      () => 'a retry is requested',
-    );
+    await until(() => server.retries > 0, 'a retry is requested');
 
     freeBytes = () => Number.POSITIVE_INFINITY;
     await server.snapshot();
-    await until(
-      () => server.pages.memory.dirtyPages === 0,
-      () => 'the pages are in the checkpoint',
-    );
+    await until(() => server.pages.memory.dirtyPages === 0, 'the pages are in the checkpoint');
     await server.stop();
     const again = new Server(disk);
     await again.start();

@@ -3,18 +3,12 @@ import { seededRandom } from '../../src/base/random.ts';
 import { parseFileName } from '../../src/storage/directory/file-names.ts';
 import { FileRemover } from '../../src/storage/recovery/file-remover.ts';
 import { MemoryDisk } from './memory-disk.ts';
-import { directory, Life, Server } from './quick-server.ts';
+import { directory, Life, Server, serverAfter } from './quick-server.ts';
 import { steppingClock } from './store-support.ts';
 
 /** A stopped server's files: a snapshot, a later checkpoint, and the log from before the snapshot on. */
 async function stopped() {
-  const server = new Server(new MemoryDisk([directory]));
-  await server.start();
-  const life = new Life(seededRandom(7));
-  for (let step = 1; step <= 123; step++) {
-    await server.write(life.next());
-    if (step % 8 === 0) await server.snapshot();
-  }
+  const server = await serverAfter(123, 8);
   await server.stop();
   const { disk } = server;
   const names = [...(await disk.list(directory))].sort();

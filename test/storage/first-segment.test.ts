@@ -20,10 +20,7 @@ t.test('a server that has a log makes space for its next entry at once', async (
   await store.load();
   // Load a second time, as Raft does if it cannot read the snapshot.
   t.equal((await store.load()).entries.length, 1);
-  await until(
-    async () => (await open()).length === 1,
-    () => 'there is an open segment',
-  );
+  await until(async () => (await open()).length === 1, 'there is an open segment');
   await store.persist(append(entry(2, 1, 64)));
   await store.close();
   t.equal((await storeOn(disk, directory).load()).entries.length, 2);

@@ -206,10 +206,7 @@ t.test('the next checkpoint releases the log files from which pages are read', a
   const server = await start();
   t.equal(server.openLogFiles(), 1);
   await server.snapshot();
-  await until(
-    () => server.openLogFiles() === 0,
-    () => 'the log file is closed',
-  );
+  await until(() => server.openLogFiles() === 0, 'the log file is closed');
   t.strictSame(server.content().get('d'), marks);
   await server.stop();
 });

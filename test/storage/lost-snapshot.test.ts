@@ -8,8 +8,8 @@ import { inspectDirectory } from '../../src/storage/recovery/inspect.ts';
 import { scrubDirectory } from '../../src/storage/scrub/scrub-directory.ts';
 import { sampleOf } from '../support/settings.ts';
 import { until } from '../support/until.ts';
-import { MemoryDisk } from './memory-disk.ts';
-import { checkpoint, directory, Life, Server, text } from './quick-server.ts';
+import type { MemoryDisk } from './memory-disk.ts';
+import { checkpoint, directory, Server, serverAfter, text } from './quick-server.ts';
 
 /** Returns the paths of the files of one kind. */
 async function filesOf(disk: MemoryDisk, kind: string): Promise<string[]> {
@@ -19,13 +19,7 @@ async function filesOf(disk: MemoryDisk, kind: string): Promise<string[]> {
 
 /** Returns the disk of a stopped server that has written several snapshots and checkpoints. */
 async function stopped(): Promise<{ disk: MemoryDisk; content: string; snapshot: string }> {
-  const server = new Server(new MemoryDisk([directory]));
-  await server.start();
-  const life = new Life(seededRandom(7));
-  for (let step = 1; step <= 123; step++) {
-    await server.write(life.next());
-    if (step % 8 === 0) await server.snapshot();
-  }
+  const server = await serverAfter(123, 8);
   const content = text(server.content());
   await server.stop();
   const [snapshot = ''] = await filesOf(server.disk, 'snapshot');
@@ -77,7 +71,7 @@ for (const [name, damage] of sampleOf('LOST_SNAPSHOT_DAMAGES', Object.entries(da
     t.equal(text(server.content()), content);
     await until(
       async () => (await inspectDirectory(disk, directory)).findings.every(isHarmless),
-      () => 'no new snapshot is written',
+      'no new snapshot is written',
     );
     await server.stop();
     t.equal((await filesOf(disk, 'snapshotMeta')).length, 1);
@@ -101,7 +95,7 @@ t.test('no crash loses data while the only snapshot is being replaced', async (t
       const server = await started(crashing);
       await until(
         async () => crashing.crashed || !(await filesOf(crashing, 'snapshot')).includes(snapshot),
-        () => 'no new snapshot is written',
+        'no new snapshot is written',
       );
       await server.stop();
     } catch (error) {
@@ -123,10 +117,7 @@ t.test('a full disk does not take the checkpoint while the only snapshot is dama
     Promise.reject(new DiskFullError(directory, new Error('full'))),
   );
   const refused = t.rejects(write, DiskFullError);
-  await until(
-    () => server.store.space.lacking,
-    () => 'the disk is not full',
-  );
+  await until(() => server.store.space.lacking, 'the disk is not full');
   await server.stop();
   await refused;
   t.equal(await contentAfterStart(disk), content);

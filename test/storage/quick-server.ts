@@ -339,17 +339,22 @@ function markOf(number: number, content: Buffer): number {
   return page(number, content.readUInt32BE(28), mark).equals(content) ? mark : -1;
 }
 
+/** Returns a running server that has made `writes` writes, with a snapshot after every `period`. */
+export async function serverAfter(writes: number, period: number): Promise<Server> {
+  const server = new Server(new MemoryDisk([directory]));
+  await server.start();
+  const life = new Life(seededRandom(7));
+  for (let step = 1; step <= writes; step++) {
+    await server.write(life.next());
+    if (step % period === 0) await server.snapshot();
+  }
+  return server;
+}
+
 /** Returns a disk with a checkpoint, and the content of its databases. */
 export async function withCheckpoint(): Promise<{ disk: MemoryDisk; content: string }> {
-  const disk = new MemoryDisk([directory]);
-  const server = new Server(disk);
-  const life = new Life(seededRandom(7));
-  await server.start();
-  for (let step = 0; step < 20; step++) {
-    await server.write(life.next());
-    if (step % 5 === 4) await server.snapshot();
-  }
+  const server = await serverAfter(20, 5);
   const content = text(server.content());
   await server.stop();
-  return { disk, content };
+  return { disk: server.disk, content };
 }

@@ -25,8 +25,5 @@ t.test('the space of a large scratch file comes back after it is closed', async 
   t.ok(file.write(Buffer.from('the end'), 200 * 1024 ** 2));
   t.equal(openFilesIn(directory).length, 1);
   file.close();
-  await until(
-    () => openFilesIn(directory).length === 0,
-    () => 'the file is still open',
-  );
+  await until(() => openFilesIn(directory).length === 0, 'the file is still open');
 });

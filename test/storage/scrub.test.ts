@@ -10,22 +10,14 @@ import type { Damage } from '../../src/storage/scrub/damage.ts';
 import { scrubDirectory } from '../../src/storage/scrub/scrub-directory.ts';
 import { SnapshotReader } from '../../src/storage/snapshot/snapshot-reader.ts';
 import { numberSetting } from '../support/settings.ts';
-import { MemoryDisk } from './memory-disk.ts';
-import { directory, Life, Server, text } from './quick-server.ts';
-
-t.setTimeout(120_000);
+import type { MemoryDisk } from './memory-disk.ts';
+import { directory, Server, serverAfter, text } from './quick-server.ts';
 
 /**
  * Returns the disk of a stopped server that has a snapshot, a checkpoint and closed segments.
  */
 async function stopped(): Promise<{ disk: MemoryDisk; content: string }> {
-  const server = new Server(new MemoryDisk([directory]));
-  await server.start();
-  const life = new Life(seededRandom(7));
-  for (let step = 0; step < 40; step++) {
-    await server.write(life.next());
-    if (step % 8 === 7) await server.snapshot();
-  }
+  const server = await serverAfter(40, 8);
   // Stopping would abort the snapshot, which is written in the background.
   while (server.store.isWritingSnapshot) await setImmediate();
   const content = text(server.content());

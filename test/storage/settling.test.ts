@@ -33,15 +33,12 @@ t.test(
     await store.writeSnapshot({ ...snapshot, neededFrom: 1 });
     const keepsStart = async () => (await disk.list(directory)).some((name) => /^0+1-/.test(name));
     t.ok(await keepsStart(), 'the follower can still catch up');
-    await until(
-      async () => {
-        for (const run of [...timers]) if (timers.delete(run)) run();
-        await nextTurn();
-        await Promise.all(saves);
-        return !(await keepsStart());
-      },
-      () => 'the start of the log is removed',
-    );
+    await until(async () => {
+      for (const run of [...timers]) if (timers.delete(run)) run();
+      await nextTurn();
+      await Promise.all(saves);
+      return !(await keepsStart());
+    }, 'the start of the log is removed');
     await store.close();
   },
 );

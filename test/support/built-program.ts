@@ -1,4 +1,4 @@
-import { type ChildProcess, spawn } from 'node:child_process';
+import { type ChildProcess, type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { buffer, text } from 'node:stream/consumers';
 import { program } from './daemon.ts';
@@ -14,6 +14,11 @@ export async function builtDqlited(args: readonly string[], options: RunOptions 
   const child = spawn(program, args, { cwd: options.cwd });
   options.onStart?.(child);
   child.stdin.on('error', () => {}).end(options.input);
+  return outcomeOf(child);
+}
+
+/** Collects what a process prints, and resolves once it has ended. */
+export async function outcomeOf(child: ChildProcessWithoutNullStreams) {
   const [bytes, err] = await Promise.all([
     buffer(child.stdout),
     text(child.stderr),

@@ -17,3 +17,10 @@ export async function dqlited(
   const code = await run(args, { in: Readable.from(['']), out, err, environment });
   return { code, out: bufferedText(out), err: bufferedText(err) };
 }
+
+/** Like `dqlited`, but returns only the standard output, and throws if the command fails. */
+export async function dqlitedOutput(args: readonly string[]): Promise<string> {
+  const { code, err, out } = await dqlited(args);
+  if (code !== 0) throw new Error(`dqlited ${args.join(' ')}: ${err}`);
+  return out;
+}

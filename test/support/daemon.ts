@@ -48,8 +48,12 @@ export async function startDaemon(options: DaemonOptions): Promise<ServerProcess
 
 /** Starts a daemon with an empty data directory. Both are cleaned up when the test ends. */
 export async function daemonFor(t: Test, flags: readonly string[] = []): Promise<ServerProcess> {
-  const directory = await temporaryDirectory(t);
-  const daemon = await startDaemon({ directory, flags });
+  return daemonWith(t, { directory: await temporaryDirectory(t), flags });
+}
+
+/** Starts a daemon that is killed when the test ends. */
+export async function daemonWith(t: Test, options: DaemonOptions): Promise<ServerProcess> {
+  const daemon = await startDaemon(options);
   t.teardown(() => daemon.kill());
   return daemon;
 }

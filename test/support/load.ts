@@ -3,6 +3,7 @@ import { connect, type Database } from '../../src/client/database.ts';
 import type { TlsOptions } from '../../src/wire/tls-options.ts';
 import { Acknowledgements } from './acknowledgements.ts';
 import { isNightly } from './settings.ts';
+import type { Owner } from './test-cluster.ts';
 
 /** How long the clients stay at full speed after `more`, so that the next fault interrupts writes. */
 const burstMs = 300;
@@ -91,4 +92,11 @@ export class Load extends Acknowledgements {
       if (this.isPaced && performance.now() > this.#fullSpeedUntilMs) await pause(pauseMs);
     }
   }
+}
+
+/** Starts a load that is closed when the test ends. */
+export async function loadFor(t: Owner, ...args: Parameters<typeof Load.start>): Promise<Load> {
+  const load = await Load.start(...args);
+  t.teardown(() => load.close());
+  return load;
 }

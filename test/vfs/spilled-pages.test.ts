@@ -60,18 +60,12 @@ t.test('parts from another server leave the memory, and their space comes back',
     }
     t.equal(wrong, 0);
   }
-  await until(
-    () => closed.length === 1,
-    () => 'nobody needs the pages of the first round',
-  );
+  await until(() => closed.length === 1, 'nobody needs the pages of the first round');
   database.applyPart(part(2, 3));
   database.dropParts();
   database.close();
   // Wait for the spill files to be closed, because a write to one of them may still be in flight.
-  await until(
-    () => closed.length === 2,
-    () => 'nobody needs the pages of the second round',
-  );
+  await until(() => closed.length === 2, 'nobody needs the pages of the second round');
   t.equal(memory.sources.pageCount, 0);
 });
 
@@ -90,10 +84,7 @@ t.test('a page that the disk has changed is not served, and ends the server', as
   });
   const database = new Database(store, 'd');
   for (let first = 2; first < 4000; first += 128) database.applyPart(part(first, 0));
-  await until(
-    () => store.memory.sources.pageCount > 2000,
-    () => 'the pages leave the memory',
-  );
+  await until(() => store.memory.sources.pageCount > 2000, 'the pages leave the memory');
   database.applyParts();
   files[0]?.write(new Uint8Array([1, 2, 3]), 5 * pageBytes + 100);
   t.throws(() => {

@@ -87,11 +87,7 @@ function watched(t: Test, slowForMs = 5000) {
     fails: false,
     transfers: [] as number[],
     lines: [] as string[],
-    async pass(ms: number): Promise<void> {
-      const until = clock.now() + ms;
-      do await new Promise((resolve) => setImmediate(resolve));
-      while (clock.runNext(until));
-    },
+    pass: (ms: number) => clock.elapse(ms),
   };
   let differenceMs = 0;
   const health = new DiskHealth({

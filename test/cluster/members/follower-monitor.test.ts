@@ -82,11 +82,7 @@ t.test(
       },
       logger: { warn: writer('warn'), info: writer('info') } as unknown as Logger,
     });
-    const pass = async (ms: number): Promise<void> => {
-      const until = clock.now() + ms;
-      do await new Promise((resolve) => setImmediate(resolve));
-      while (clock.runNext(until));
-    };
+    const pass = (ms: number) => clock.elapse(ms);
     watch.start();
     await pass(60_000);
     t.same(lines, []);

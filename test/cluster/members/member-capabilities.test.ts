@@ -45,8 +45,7 @@ function setUp(count: number, state = 'follower', eventCount?) {
     Object.assign(kinds, change);
     for (let second = 0; second < 11; second++) {
       await setImmediate();
-      const end = clock.now() + 1000;
-      while (clock.runNext(end));
+      clock.advance(1000);
     }
     await setImmediate();
     return features;

@@ -66,10 +66,7 @@ function bench() {
     }),
   });
   raft.serve(services.node, nodeEnd);
-  const pass = (ms: number): void => {
-    const until = clock.now() + ms;
-    while (clock.runNext(until));
-  };
+  const pass = (ms: number) => clock.advance(ms);
   const proposed = () =>
     arrived.flatMap((one) => (typeof one !== 'number' && 'proposals' in one ? one.proposals : []));
   const requests = new ThreadRequests(main, lease);

@@ -40,8 +40,7 @@ class Loop {
   /** Advances the clock, and returns the number of turns that `BusyPoll` requested. */
   pass(forMs: number): number {
     const before = this.turns;
-    const until = this.#clock.now() + forMs;
-    while (this.#clock.runNext(until));
+    this.#clock.advance(forMs);
     return this.turns - before;
   }
 

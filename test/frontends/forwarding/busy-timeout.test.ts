@@ -1,9 +1,9 @@
 // Plan: long
 
 import t from 'tap';
-import { connect } from '../../../src/client/index.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor } from '../../support/daemon.ts';
+import { databaseFor } from '../../support/database.ts';
 import { execute, LibsqlStream } from '../../support/libsql.ts';
 import { until } from '../../support/until.ts';
 
@@ -13,8 +13,7 @@ const pragma = 'PRAGMA busy_timeout = 600000';
 const insert = 'INSERT INTO t VALUES (1)';
 
 async function open(connections, setup) {
-  const database = await connect({ servers: [address], database: 'app', connections });
-  t.teardown(() => database.close());
+  const database = await databaseFor(t, [address], 'app', { connections });
   await database.exec(setup);
   return database;
 }
@@ -41,10 +40,7 @@ for (const [name, write] of Object.entries(writers)) {
     await holder.exec('BEGIN IMMEDIATE; DELETE FROM t');
     const written = write();
     const sessions = async () => (await fetch(`http://${address}/api/sessions`)).text();
-    await until(
-      async () => (await sessions()).includes('the write lock'),
-      () => 'a waiting writer',
-    );
+    await until(async () => (await sessions()).includes('the write lock'), 'a waiting writer');
     const other = await fetch(url, { method: 'POST', body: insert });
     t.match(await other.json(), { code: 'SQLITE_BUSY' }, 'other clients do not wait');
     await holder.exec('COMMIT');

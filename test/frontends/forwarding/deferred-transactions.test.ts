@@ -5,8 +5,6 @@ import { connect } from '../../../src/client/index.ts';
 import { LibsqlStream } from '../../support/libsql.ts';
 import { sharedCluster } from '../../support/shared-servers.ts';
 
-t.setTimeout(120_000);
-
 const cluster = await sharedCluster();
 const { address: leader } = await cluster.leader();
 const follower = cluster.addresses.find((address) => address !== leader);

@@ -18,8 +18,6 @@ import { freePort } from '../../support/ports.ts';
 import { until } from '../../support/until.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
 
-t.setTimeout(300_000);
-
 const directory = await temporaryDirectory(t);
 const file = join(directory, 'access.yaml');
 const password = hashPassword('let me do', { cost: 5, blockSize: 8, parallelism: 1 });
@@ -151,10 +149,7 @@ t.test('--http has a certificate of its own, which is read again when it is rene
     [true, false, true],
   );
   const second = await issue();
-  await until(
-    () => works(web, second),
-    () => 'the new certificate is used',
-  );
+  await until(() => works(web, second), 'the new certificate is used');
   t.notOk(await works(web, first));
 });
 

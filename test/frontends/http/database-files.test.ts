@@ -9,8 +9,6 @@ import { contentOfFile, sqlite } from '../../support/native-sqlite.ts';
 import { freePort, startServer } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
 
-t.setTimeout(300_000);
-
 const directory = await temporaryDirectory(t);
 const uploads = join(directory, 'uploads');
 mkdirSync(uploads);
@@ -83,16 +81,10 @@ t.test('an upload that breaks off makes way for the next one', async (t) => {
     headers: { 'content-length': bytes.length },
   });
   broken.on('error', () => {}).write(bytes.subarray(0, 5000));
-  await until(
-    () => readdirSync(uploads).length > 0,
-    () => 'the upload has begun',
-  );
+  await until(() => readdirSync(uploads).length > 0, 'the upload has begun');
   t.match(await put('other', 'x'), /^503 .*another file/);
   broken.destroy();
-  await until(
-    async () => /^400/.test(await put('other', 'x')),
-    () => 'the server takes a file again',
-  );
+  await until(async () => /^400/.test(await put('other', 'x')), 'the server takes a file again');
   t.strictSame(readdirSync(uploads), []);
   t.equal((await fetch(urlOf('other'))).status, 404);
 });

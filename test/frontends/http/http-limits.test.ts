@@ -9,8 +9,6 @@ import { mutated } from '../../support/mutations.ts';
 import { nightlyOnly, numberSetting, testSeed } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 
-t.setTimeout(300_000);
-
 const daemon = await daemonFor(t, [
   '--max-client-memory',
   '16MiB',
@@ -32,11 +30,7 @@ async function heldBytes() {
   return Number(/^dqlited_client_memory_bytes (\S+)/m.exec(metrics)[1]);
 }
 
-const untilFreed = () =>
-  until(
-    async () => (await heldBytes()) < 500_000,
-    () => 'memory is held',
-  );
+const untilFreed = () => until(async () => (await heldBytes()) < 500_000, 'memory is held');
 const store = async (stream, id) =>
   (await stream.send({ type: 'store_sql', sql_id: id, sql: `SELECT 1 --${megabyte}` }))[0];
 
@@ -66,10 +60,7 @@ t.test('a client that sends or reads slowly loses its memory to others', async (
   for (const sent of [head(12e6) + megabyte.repeat(11), head(read.length) + read]) {
     const socket = connect(daemon.port, '127.0.0.1').on('error', () => {});
     socket.write(sent);
-    await until(
-      async () => (await heldBytes()) >= 11e6,
-      () => 'the memory is not counted',
-    );
+    await until(async () => (await heldBytes()) >= 11e6, 'the memory is not counted');
     t.equal((await ask(url, `SELECT 1 -- ${megabyte.repeat(7)}\n`)).status, 200);
     await until(
       () => socket.resume().closed,

@@ -5,7 +5,7 @@ import { connect as connectTls } from 'node:tls';
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
-import { until } from '../../support/until.ts';
+import { until, untilLogged } from '../../support/until.ts';
 
 const daemon = await daemonFor(t);
 const head = 'GET /api/status HTTP/1.1\r\nhost: localhost\r\n';
@@ -41,18 +41,12 @@ t.test('with --no-http it does not', async (t) => {
   socket.on('error', () => {});
   socket.write(`${head}\r\n`);
   await new Promise((resolve) => socket.once('close', resolve));
-  await until(
-    () => daemon.log().includes('speaks HTTP, which --no-http disables'),
-    () => daemon.log(),
-  );
+  await untilLogged(daemon, 'speaks HTTP, which --no-http disables');
 });
 
 t.test('a client with TLS is refused by a server without a certificate', async (t) => {
   const socket = connectTls({ port: daemon.port, host: '127.0.0.1', rejectUnauthorized: false });
   const error = await new Promise((resolve) => socket.once('error', resolve));
   t.ok(error);
-  await until(
-    () => daemon.log().includes('speaks TLS, but this server has no certificate'),
-    () => daemon.log(),
-  );
+  await untilLogged(daemon, 'speaks TLS, but this server has no certificate');
 });

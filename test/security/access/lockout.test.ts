@@ -57,10 +57,7 @@ t.test('the addresses of clients that have logged in, and of members, stay open'
   t.notOk(lockout.isLocked('2001:db8:1:2::8'));
   lockout.exemptMembers(['@socket', 'nowhere.invalid:9001', 'localhost:9002']);
   guess('127.0.0.1:4000', 3);
-  await until(
-    () => !lockout.isLocked('127.0.0.1'),
-    () => 'the member is let in',
-  );
+  await until(() => !lockout.isLocked('127.0.0.1'), 'the member is let in');
 });
 
 t.test('a flood of wrong passwords shuts out its own address only', async (t) => {

@@ -8,13 +8,11 @@ import t, { type Test } from 'tap';
 import { connect } from '../../../src/client/index.ts';
 import { TestAuthority, type TestCertificate } from '../../support/certificates.ts';
 import { dqlited } from '../../support/command-line.ts';
-import { daemonFor, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
+import { daemonFor, daemonWith, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { replaceFile } from '../../support/replace-file.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { nightlyOnly } from '../../support/settings.ts';
-import { until } from '../../support/until.ts';
-
-t.setTimeout(300_000);
+import { until, untilLogged } from '../../support/until.ts';
 
 const directory = await temporaryDirectory(t);
 const authority = await TestAuthority.create(join(directory, 'ours'));
@@ -25,8 +23,7 @@ const client = await authority.issue('shop', false);
 const expired = await authority.issue('old', false, [authority], 0);
 
 const sharedData = await temporaryDirectory(t);
-const shared = await startDaemon({ directory: sharedData, flags: server.flags });
-t.teardown(() => shared.kill());
+const shared = await daemonWith(t, { directory: sharedData, flags: server.flags });
 
 /** Runs one query as a client with these certificates. */
 async function ask({ address }: ServerProcess, tls?: TestCertificate['texts']): Promise<unknown> {
@@ -47,10 +44,7 @@ async function refused(
   logged: RegExp,
 ): Promise<void> {
   await t.rejects(ask(daemon, tls), { message });
-  await until(
-    () => logged.test(daemon.log()),
-    () => daemon.log(),
-  );
+  await untilLogged(daemon, logged);
 }
 
 t.test('clients with a certificate of the CA are served, others are told why not', async (t) => {
@@ -118,11 +112,7 @@ t.test('commands use the certificates of the server on this machine', async (t) 
 t.test('new certificates that cannot be used are reported, and the old ones stay', async (t) => {
   const own = await authority.issue('own', true);
   const daemon = await daemonFor(t, own.flags);
-  const logged = (text: string) =>
-    until(
-      () => daemon.log().includes(text),
-      () => `${text}: ${daemon.log()}`,
-    );
+  const logged = (text: string) => untilLogged(daemon, text);
   const reload = () => process.kill(daemon.processId, 'SIGHUP');
 
   replaceFile(own.files.key, client.texts.key);
@@ -185,10 +175,7 @@ t.test('a thousand handshakes that never end do not disturb other clients', asyn
     socket.once('data', () => responses++);
     return socket.on('error', () => {});
   });
-  await until(
-    () => responses > 0,
-    () => 'an answer',
-  );
+  await until(() => responses > 0, 'an answer');
   for (let i = 0; i < 10; i++) t.strictSame(await ask(daemon, client.texts), [{ x: 42 }]);
   t.ok(responses < 500, `${responses} handshakes went first`);
   for (const socket of flood) socket.destroy();

@@ -14,8 +14,6 @@ import { steadyPreload } from '../../support/steady-clock.ts';
 import { until } from '../../support/until.ts';
 import { codeBlocksOf, root } from './page.ts';
 
-t.setTimeout(300_000);
-
 /** How many of the page's sections are followed. Each depends on those before it. */
 const sectionCount = numberSetting('TUTORIAL_SECTIONS', { short: 3, full: 3, nightly: 100 });
 
@@ -112,10 +110,7 @@ t.test('the tutorial works as printed', { skip: namespacesMissing() ?? false }, 
       second.start(`script -qfc '${code.trim()}' /dev/null`);
     } else if (code.includes('dqlited history')) {
       // Unlike a reader, the test can get here before a busy machine has archived the DELETE.
-      await until(
-        async () => / deleted$/m.test(await run(code)),
-        () => 'the archive has the DELETE',
-      );
+      await until(async () => / deleted$/m.test(await run(code)), 'the archive has the DELETE');
     } else {
       const [commitId] = first.output().match(/^\d+/m) ?? [];
       await run(code.replace(/(?<=undo app )\d+/, commitId));

@@ -12,8 +12,6 @@ import { Subscriber } from '../../support/subscriber.ts';
 import { until } from '../../support/until.ts';
 import { sessionOn } from './sessions.ts';
 
-t.setTimeout(300_000);
-
 t.test('sqlite-full', { skip: noFullEngine }, async (t) => {
   const daemon = await daemonFor(t, ['--engine', 'sqlite-full']);
 
@@ -49,17 +47,11 @@ t.test('sqlite-full', { skip: noFullEngine }, async (t) => {
     await a.exec('CREATE VIRTUAL TABLE e USING vec0(v float[384]); CREATE TABLE last (n)');
     await dqlited(['database', 'set', 'feed', 'changes', 'on', '-s', daemon.address]);
     const feed = await Subscriber.open(t, `http://${daemon.address}/feed/changes?initial=all`);
-    await until(
-      () => feed.lines.join().includes('"cursor"'),
-      () => 'the feed has "cursor"',
-    );
+    await until(() => feed.lines.join().includes('"cursor"'), 'the feed has "cursor"');
     for (const id of [1, 2])
       await a.exec(`INSERT INTO e (rowid, v) VALUES (${id}, zeroblob(1536))`);
     await a.exec("INSERT INTO last VALUES ('end')");
-    await until(
-      () => feed.lines.join().includes('"end"'),
-      () => 'the feed has "end"',
-    );
+    await until(() => feed.lines.join().includes('"end"'), 'the feed has "end"');
     const changes = feed.lines.flatMap((line) => JSON.parse(line).changes ?? []);
     const tables = changes.filter((one) => one.new).map(({ table }) => table);
     t.strictSame(

@@ -9,9 +9,7 @@ import { freePort } from '../../support/ports.ts';
 import { startServer } from '../../support/server-process.ts';
 import { nightlyOnly } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
-import { until } from '../../support/until.ts';
-
-t.setTimeout(240_000);
+import { until, untilLogged } from '../../support/until.ts';
 
 const preload = join(import.meta.dirname, '../../support/hang-on-signal.mjs');
 
@@ -24,30 +22,21 @@ t.test('a leader whose main thread hangs hands over leadership, says why, and en
   const node = cluster.nodes[id - 1] as Node;
   const { processId } = node.process;
   const leads = async (one: Node) => (await cluster.status(one)).state === 'leader';
-  await until(
-    async () => {
-      await cluster.members.transfer(BigInt(id)).catch(() => {});
-      return leads(node);
-    },
-    () => 'the server leads',
-  );
+  await until(async () => {
+    await cluster.members.transfer(BigInt(id)).catch(() => {});
+    return leads(node);
+  }, 'the server leads');
 
   const former = cluster.nodes[0].process;
-  await until(
-    () => former.log().includes('leadership transferred'),
-    () => 'the planned transfer is logged as such',
-  );
+  await untilLogged(former, 'leadership transferred');
 
   process.kill(processId, 'SIGUSR2');
   const others = cluster.nodes.filter((one) => one !== node);
   await until(
     async () => (await Promise.all(others.map(leads))).includes(true),
-    () => 'another server leads',
+    'another server leads',
   );
-  await until(
-    () => !node.process.running,
-    () => 'the process has ended',
-  );
+  await until(() => !node.process.running, 'the process has ended');
   t.match(node.process.log(), /the main thread has not responded for \d+ ms/);
 });
 
@@ -66,9 +55,6 @@ t.test('a hung server ends even as process 1 of a container', { skip }, async (t
   const { processId } = server;
   const children = readFileSync(`/proc/${processId}/task/${processId}/children`, 'utf8');
   process.kill(Number.parseInt(children, 10), 'SIGUSR2');
-  await until(
-    () => !server.running,
-    () => 'the process has ended',
-  );
+  await until(() => !server.running, 'the process has ended');
   t.equal(await server.stop(), 137);
 });

@@ -1,13 +1,11 @@
 // Plan: long
 
 import t from 'tap';
-import { connect } from '../../../src/client/index.ts';
 import { Cluster } from '../../../src/wire/queries/cluster.ts';
+import { databaseFor } from '../../support/database.ts';
 import { Listed, untilThreeVoters } from '../../support/listed.ts';
 import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
-
-t.setTimeout(240_000);
 
 // This test does not check how long the failover takes. test/raft/timing.test.ts checks that on a
 // virtual clock, and bench/failover.ts measures it.
@@ -18,15 +16,11 @@ t.test('with default settings and a witness, clients leave a leader that hangs',
   await untilThreeVoters(servers);
   const { addresses } = servers;
   let leader = 2;
-  await until(
-    async () => {
-      leader = addresses.indexOf(await new Cluster(addresses).leader());
-      return leader !== 2;
-    },
-    () => 'the witness hands over',
-  );
-  const database = await connect({ servers: addresses, database: 'app' });
-  t.teardown(() => database.close());
+  await until(async () => {
+    leader = addresses.indexOf(await new Cluster(addresses).leader());
+    return leader !== 2;
+  }, 'the witness hands over');
+  const database = await databaseFor(t, addresses, 'app');
   const post = (body: string) =>
     fetch(`http://${addresses[1 - leader]}/app`, { method: 'POST', body });
   await database.exec('CREATE TABLE t (v)');

@@ -1,9 +1,9 @@
 // Plan: long
 
 import t from 'tap';
-import { connect } from '../../../src/client/index.ts';
 import { sqlCommand } from '../../cli/sql-command.ts';
 import { dqlited } from '../../support/command-line.ts';
+import { databaseFor } from '../../support/database.ts';
 import { sampleOf } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 
@@ -76,12 +76,7 @@ for (const [name, [before, after, error, rows]] of chosen) {
     const [ofScript, ofClient] = [`script${++count}`, `client${count}`];
     await sql([ofScript, family]);
     await sql([ofClient, family]);
-    const client = await connect({
-      servers: cluster.addresses,
-      database: ofClient,
-      connections: 1,
-    });
-    t.teardown(() => client.close());
+    const client = await databaseFor(t, cluster.addresses, ofClient, { connections: 1 });
     await client.exec(before);
     async function* script() {
       yield `${before}\n`;
@@ -110,8 +105,7 @@ for (const [name, [before, after, error, rows]] of chosen) {
 }
 
 await t.test('a transaction whose function hides the loss of the leader runs again', async (t) => {
-  const database = await connect({ servers: cluster.addresses, database: 'hidden' });
-  t.teardown(() => database.close());
+  const database = await databaseFor(t, cluster.addresses, 'hidden');
   await database.exec('CREATE TABLE t (a)');
   let runs = 0;
   await database.transaction(async (tx) => {

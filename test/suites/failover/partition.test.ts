@@ -1,13 +1,14 @@
 // Plan: long
 
 import t, { type Test } from 'tap';
-import { connect, type Database } from '../../../src/client/database.ts';
+import type { Database } from '../../../src/client/database.ts';
 import { DatabaseConnection } from '../../../src/client/database-connection.ts';
 import { Connection } from '../../../src/wire/connection.ts';
 import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { allWell } from '../../support/acknowledgements.ts';
+import { databaseFor } from '../../support/database.ts';
 import { dumpHash } from '../../support/dump-hash.ts';
-import { Load } from '../../support/load.ts';
+import { loadFor } from '../../support/load.ts';
 import { type Host, namespacesMissing, SeparateHosts } from '../../support/namespaces.ts';
 import { nightlyOnly, numberSetting } from '../../support/settings.ts';
 import { untilAcknowledged } from '../../support/unknown-outcome.ts';
@@ -25,8 +26,7 @@ t.test(`a leader that is cut off, in a cluster of ${size}`, { skip }, async (t) 
     async () => (await cluster.members()).members.every(({ role }) => role === 'voter'),
     () => `the cluster has ${size} voters`,
   );
-  const database = await connect({ servers: hosts.addresses, database: 'app' });
-  t.teardown(() => database.close());
+  const database = await databaseFor(t, hosts.addresses, 'app');
   await database.exec('CREATE TABLE newest (value); INSERT INTO newest VALUES (0)');
 
   await t.test('alone, it serves no stale data, and no acknowledged write is lost', (t) =>
@@ -47,30 +47,22 @@ async function partition(t: Test, hosts: SeparateHosts, companions: number): Pro
   const minority = [leader, ...others.slice(0, companions)];
   const majority = others.slice(companions).map(({ address }) => address);
   const table = `load${companions}`;
-  const load = await Load.start(hosts.addresses, 4, table);
-  t.teardown(() => load.close());
-  const writer = await connect({ servers: majority, database: 'app', timeoutMs: 60_000 });
-  t.teardown(() => writer.close());
+  const load = await loadFor(t, hosts.addresses, 4, table);
+  const writer = await databaseFor(t, majority, 'app', { timeoutMs: 60_000 });
   const first = 1000 * companions + 1;
   await writeNewest(writer, first);
   const readings = readConstantly(leader, first);
   t.teardown(() => readings.stop());
   await load.more(20);
-  await until(
-    () => readings.answers > 20,
-    () => 'the leader answers 20 reads before the cut',
-  );
+  await until(() => readings.answers > 20, 'the leader answers 20 reads before the cut');
 
   const cutAt = performance.now();
   hosts.cut(minority);
   let successor = leader;
-  await until(
-    async () => {
-      successor = await leaderOf(hosts, majority);
-      return successor !== leader;
-    },
-    () => 'the majority elects a leader',
-  );
+  await until(async () => {
+    successor = await leaderOf(hosts, majority);
+    return successor !== leader;
+  }, 'the majority elects a leader');
   const electedAfterMs = Math.round(performance.now() - cutAt);
   // The old leader does not receive these writes, and must not return a stale value.
   for (let value = first + 1; value < first + 30; value++) {
@@ -78,10 +70,7 @@ async function partition(t: Test, hosts: SeparateHosts, companions: number): Pro
     readings.acknowledged = value;
   }
   const before = readings.answers;
-  await until(
-    () => readings.refusals > 3,
-    () => 'the old leader refuses reads',
-  );
+  await until(() => readings.refusals > 3, 'the old leader refuses reads');
   t.comment(
     `a new leader ${electedAfterMs} ms after the cut; reads on the old one: ${before} answered, ${readings.refusals} refused or unanswered`,
   );
@@ -89,21 +78,18 @@ async function partition(t: Test, hosts: SeparateHosts, companions: number): Pro
   hosts.heal(minority);
   await until(
     async () => (await hosts.status(leader)).leader?.address === successor.address,
-    () => 'the old leader follows the new one',
+    'the old leader follows the new one',
   );
   await load.more(20);
   await load.stop();
   await readings.stop();
   t.strictSame(readings.stale, [], 'no read is stale');
   t.strictSame(await load.check(), allWell, 'no write is lost');
-  await until(
-    async () => {
-      const all = await Promise.all(hosts.hosts.map((host) => hosts.status(host)));
-      const last = Math.max(...all.map(({ lastIndex }) => lastIndex));
-      return all.every(({ appliedIndex }) => appliedIndex === last);
-    },
-    () => 'all servers have applied the newest entry',
-  );
+  await until(async () => {
+    const all = await Promise.all(hosts.hosts.map((host) => hosts.status(host)));
+    const last = Math.max(...all.map(({ lastIndex }) => lastIndex));
+    return all.every(({ appliedIndex }) => appliedIndex === last);
+  }, 'all servers have applied the newest entry');
   const hashes = await Promise.all(hosts.addresses.map((address) => dumpHash(address)));
   t.equal(new Set(hashes).size, 1, 'all servers hold the same bytes');
 }

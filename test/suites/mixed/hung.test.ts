@@ -9,8 +9,6 @@ import { until } from '../../support/until.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { type Member, MixedCluster } from './mixed-cluster.ts';
 
-t.setTimeout(300_000);
-
 const firstPort = 21880;
 
 t.test(
@@ -43,12 +41,9 @@ function status({ directory }: Member): Promise<Status> {
 
 /** Waits until the leader knows that the follower has its whole log. */
 async function untilEqual(leader: Member, follower: Member): Promise<void> {
-  await until(
-    async () => {
-      const { lastIndex, servers } = await status(leader);
-      const known = servers.find(({ address }) => address === follower.address);
-      return known?.matchIndex === lastIndex;
-    },
-    () => 'the follower has the whole log',
-  );
+  await until(async () => {
+    const { lastIndex, servers } = await status(leader);
+    const known = servers.find(({ address }) => address === follower.address);
+    return known?.matchIndex === lastIndex;
+  }, 'the follower has the whole log');
 }

@@ -2,11 +2,9 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
-import { connect } from '../../../src/client/index.ts';
+import { databaseFor } from '../../support/database.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { MixedCluster } from './mixed-cluster.ts';
-
-t.setTimeout(300_000);
 
 /**
  * The servers derive their timing from this network latency: a heartbeat interval of 150 ms (1.5
@@ -35,8 +33,7 @@ t.test(
       await cluster.exec('app', `REPLACE INTO t VALUES (${n})`);
     }
 
-    const database = await connect({ servers: [leader.address], database: 'app' });
-    t.teardown(() => database.close());
+    const database = await databaseFor(t, [leader.address], 'app');
     for (let read = 0; read < 15; read++) {
       await pause(beyondLeaseMs);
       t.equal(await database.query('SELECT count(*) FROM t').value(), 2);

@@ -8,7 +8,7 @@ import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { dialWithNode } from '../../../src/wire/socket.ts';
 import { dialWithTls } from '../../../src/wire/tls.ts';
 import { TestAuthority } from '../../support/certificates.ts';
-import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
+import { daemonWith, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort, type ServerProcess, startServer } from '../../support/server-process.ts';
 import { until } from '../../support/until.ts';
 import { goProgramWithC } from '../interop/tools.ts';
@@ -47,9 +47,7 @@ async function startApplication(t: Test, name: string, others: readonly string[]
 async function startOurs(t: Test, flags: readonly string[]): Promise<ServerProcess> {
   const directory = await temporaryDirectory(t);
   const port = await lastingPort();
-  const ours = await startDaemon({ directory, port, id: 9, flags: [...server.flags, ...flags] });
-  t.teardown(() => ours.kill());
-  return ours;
+  return daemonWith(t, { directory, port, id: 9, flags: [...server.flags, ...flags] });
 }
 
 async function untilVoters(servers: readonly string[], count: number): Promise<void> {

@@ -3,12 +3,12 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { connect } from '../../../src/client/database.ts';
 import { asideDirectories } from '../../../src/storage/directory/set-aside.ts';
 import { NodeDisk } from '../../../src/storage/disk/node-disk.ts';
 import { isDelta } from '../../../src/vfs/checkpoint/sql-state-format.ts';
 import { collect, content, storeOn } from '../../storage/store-support.ts';
 import { dqlited } from '../../support/command-line.ts';
+import { databaseFor } from '../../support/database.ts';
 import { dumpHash } from '../../support/dump-hash.ts';
 import { sampleOf } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
@@ -19,13 +19,7 @@ t.setTimeout(600_000);
 const flags = ['--page-deltas', 'on', '--snapshot-threshold', '20'];
 
 async function open(t: Test, cluster: TestCluster) {
-  const database = await connect({
-    servers: cluster.addresses,
-    database: 'app',
-    timeoutMs: 60_000,
-  });
-  t.teardown(() => database.close());
-  return database;
+  return databaseFor(t, cluster.addresses, 'app', { timeoutMs: 60_000 });
 }
 
 const hasDeltas = ({ directory }: Node): boolean => existsSync(join(directory, 'deltas'));
@@ -87,13 +81,10 @@ for (const culprit of sampleOf('WRONG_BASES', ['a follower', 'the leader'], 1)) 
     const [odd, other] = cluster.nodes.filter((node) => node !== leader);
     const writeUntilDeltas = async (): Promise<void> => {
       const { lastIndex } = await cluster.status(await cluster.leader());
-      await until(
-        async () => {
-          await database.exec('INSERT INTO u VALUES (1)');
-          return hasDeltas(odd) && (await cluster.status(odd)).snapshotIndex > lastIndex;
-        },
-        () => 'there are deltas, and a new snapshot',
-      );
+      await until(async () => {
+        await database.exec('INSERT INTO u VALUES (1)');
+        return hasDeltas(odd) && (await cluster.status(odd)).snapshotIndex > lastIndex;
+      }, 'there are deltas, and a new snapshot');
     };
     await writeUntilDeltas();
     await odd.process.stop();
@@ -108,17 +99,14 @@ for (const culprit of sampleOf('WRONG_BASES', ['a follower', 'the leader'], 1)) 
     await database.exec("INSERT INTO t VALUES ('acknowledged')");
 
     const repaired = culprit === 'the leader' ? [leader, other] : [odd];
-    await until(
-      async () => {
-        const directories = await Promise.all(
-          repaired.map(({ directory }) => asideDirectories(directory)),
-        );
-        const hashes = cluster.addresses.map((address) => dumpHash(address).catch(() => address));
-        const areEqual = new Set(await Promise.all(hashes)).size === 1;
-        return areEqual && directories.every(({ length }) => length === 1);
-      },
-      () => 'all servers have the same database',
-    );
+    await until(async () => {
+      const directories = await Promise.all(
+        repaired.map(({ directory }) => asideDirectories(directory)),
+      );
+      const hashes = cluster.addresses.map((address) => dumpHash(address).catch(() => address));
+      const areEqual = new Set(await Promise.all(hashes)).size === 1;
+      return areEqual && directories.every(({ length }) => length === 1);
+    }, 'all servers have the same database');
     for (const node of cluster.nodes) {
       const hasMismatch = node.process.log().includes('the delta does not match');
       t.equal(hasMismatch, repaired.includes(node), node.address);

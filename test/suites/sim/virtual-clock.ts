@@ -53,6 +53,19 @@ export class VirtualClock implements Clock {
     }
   }
 
+  /** Runs all events of the next `ms` milliseconds, without yielding to promises between them. */
+  advance(ms: number): void {
+    const untilMs = this.#nowMs + ms;
+    while (this.runNext(untilMs));
+  }
+
+  /** Advances the time, and lets the tasks that wait for it run. */
+  async elapse(durationMs = 0): Promise<void> {
+    const untilMs = this.#nowMs + durationMs;
+    do await new Promise((resolve) => setImmediate(resolve));
+    while (this.runNext(untilMs));
+  }
+
   #push(due: Due): void {
     const heap = this.#heap;
     let at = heap.push(due) - 1;
