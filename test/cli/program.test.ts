@@ -417,6 +417,7 @@ t.test('with one server', async (t) => {
     for (const change of [
       ['remove', '1'],
       ['assign', '1', 'spare'],
+      ['assign', daemon.address, 'spare'],
     ]) {
       const ended = await dqlited(['cluster', change[0] ?? '', ...servers, ...change.slice(1)]);
       t.match(ended, { code: failed, err: /the only voter can be neither removed nor demoted/ });

@@ -24,18 +24,7 @@ t.setTimeout(240_000);
 
 t.test('a cluster of three', async (t) => {
   const cluster = await TestCluster.empty(t);
-
-  await t.test('the only voter can be neither removed nor demoted', async (t) => {
-    const { address } = await cluster.add();
-    for (const args of [
-      ['remove', '1'],
-      ['assign', address, 'spare'],
-    ]) {
-      const { code, err } = await dqlited(['cluster', ...args, '--servers', address]);
-      t.equal(code, 1);
-      t.match(err, /the only voter can be neither removed nor demoted/);
-    }
-  });
+  await cluster.add();
 
   await t.test('servers that join become voters', async (t) => {
     const startedAt = performance.now();
