@@ -452,7 +452,7 @@ export interface ServerSettings {
   readonly maxStatements?: number;
   /**
    * Maximum number of databases.
-   * Each database takes about 20 KB of memory in addition to its content.
+   * An unused database takes about 4 KB of memory in addition to its content.
    * Default: `100000`
    */
   readonly maxDatabases?: number;

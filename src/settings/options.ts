@@ -342,7 +342,7 @@ export const settings = {
     group: 'limits',
     shares: 'value',
     doc: 'Maximum number of databases',
-    note: 'Each database takes about 20 KB of memory in addition to its content.',
+    note: 'An unused database takes about 4 KB of memory in addition to its content.',
   }),
   memoryLimit: optional({
     // Parsing accepts any size, because the smallest valid limit depends on --memory. `loadConfig`
