@@ -7,6 +7,7 @@ import { isExpected, UsageError } from '../base/errors.ts';
 import { inheritedValue, problemOfSetting } from '../protocol/database-settings.ts';
 import { requoteFile } from '../sqlite-file/requote-file.ts';
 import { withSqliteFile } from '../sqlite-file/sqlite-file.ts';
+import { violationText } from '../sqlite-file/violation.ts';
 import { DropGuard } from '../undo/drop-guard.ts';
 import { ClientError } from '../wire/client-error.ts';
 import { signalOf } from '../wire/deadline.ts';
@@ -116,7 +117,7 @@ function reportSettings(
 async function warnOfDamage(terminal: Terminal, name: string, path: string): Promise<void> {
   const options = { force: true, isQuick: false, name, signal: undefined };
   await withSqliteFile(path, options, async (file) => {
-    for (const warning of await file.sound) say(terminal, warning);
+    for (const violation of await file.sound) say(terminal, violationText(violation));
   }).catch((error: unknown) => {
     if (!isExpected(error)) throw error;
     say(

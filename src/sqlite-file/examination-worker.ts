@@ -9,6 +9,7 @@ import type { ExaminationData, FromExamination } from './messages.ts';
 import { describeMissing, flagsFor, type MissingFeature } from './missing-features.ts';
 import type { OverlayFile } from './overlay-file.ts';
 import { OverlaySqlite } from './overlay-sqlite.ts';
+import type { Violation } from './violation.ts';
 
 // The worker thread in which SQLite validates files, one at a time, while the main thread uploads
 // their pages.
@@ -36,7 +37,7 @@ async function missingOnServer(missing: MissingFeature[]): Promise<MissingFeatur
 async function examine(
   sqlite: OverlaySqlite,
   { force, isQuick, name, path }: ExaminationData,
-): Promise<readonly string[]> {
+): Promise<readonly Violation[]> {
   answer = undefined;
   let given: OverlayFile | undefined;
   try {

@@ -13,12 +13,13 @@ import {
 } from '../sql-extensions/functions/added-functions.ts';
 import { withAddedFunctions } from './added-functions.ts';
 import { replaceDefinitions, schemaObjectsIn } from './definitions.ts';
+import { describeViolations, violationPattern, withNullsAllowed } from './describe-violations.ts';
 import { computedColumns, type DependentIndex, dependentIndexes, isAbout } from './index-needs.ts';
 import { convertVectorIndexes, removeRandomRowids } from './libsql-file.ts';
 import { type MissingFeature, MissingFeatures } from './missing-features.ts';
 import type { OverlayFile } from './overlay-file.ts';
 import type { OverlaySqlite } from './overlay-sqlite.ts';
-import { describeViolations, violationPattern, withNullsAllowed } from './violations.ts';
+import type { Violation } from './violation.ts';
 
 /**
  * The size of SQLite's page cache. The integrity check looks up every row in every index, which is
@@ -58,7 +59,7 @@ export class ExaminedFile {
   /** Notes for the user about the changes that were needed to make the file usable. */
   readonly conversions: string[] = [];
   /** The warnings of `check` about rows that violate a type or NOT NULL. */
-  violations: readonly string[] = [];
+  violations: readonly Violation[] = [];
   /** Whether the file comes straight from a cluster, judging by its header. */
   readonly isDump: boolean;
   readonly #sqlite: OverlaySqlite;

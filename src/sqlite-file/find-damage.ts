@@ -1,6 +1,7 @@
 import { UsageError } from '../base/errors.ts';
 import { examine } from './examine.ts';
 import { DamagedFile } from './examined-file.ts';
+import { violationText } from './violation.ts';
 
 /** See `ExaminedFile.check`. */
 interface CheckOptions {
@@ -21,7 +22,7 @@ export async function findDamage(
     // An archive of 0.7.0 does not say what is replaced.
     await examine(path, (file) => {
       const skipped = file.check(isQuick, replaced, replaced !== undefined);
-      onPassed?.(skipped, file.violations);
+      onPassed?.(skipped, file.violations.map(violationText));
     });
     return undefined;
   } catch (error) {

@@ -1,5 +1,6 @@
 import type { ForeignIndex } from '../admin/rebuilt-copy.ts';
 import type { OverlayState } from './overlay-file.ts';
+import type { Violation } from './violation.ts';
 
 /** Asks the worker thread to validate a file. It takes the next one after `sound` or `refused`. */
 export interface ExaminationData {
@@ -33,5 +34,5 @@ export interface ExaminedImage {
 export type FromExamination =
   | { readonly type: 'image'; readonly image: ExaminedImage }
   | { readonly type: 'ask' }
-  | { readonly type: 'sound'; readonly violations: readonly string[] }
+  | { readonly type: 'sound'; readonly violations: readonly Violation[] }
   | { readonly type: 'refused'; readonly message: string; readonly isUsage: boolean };

@@ -9,6 +9,7 @@ import { Freelist } from '../vfs/freelist.ts';
 import { untilAborted } from '../wire/deadline.ts';
 import type { ExaminationData, ExaminedImage, FromExamination } from './messages.ts';
 import { OverlayFile } from './overlay-file.ts';
+import type { Violation } from './violation.ts';
 
 /** The worker's entry point: TypeScript when running from source, and JavaScript when compiled. */
 const workerEntry = new URL(
@@ -38,7 +39,7 @@ export interface SqliteFile extends LoadedFile {
   /** What was converted, and which features the servers lack. */
   readonly notes: readonly string[];
   /** Resolves once SQLite's integrity check has passed, to its warnings about rows. */
-  readonly sound: Promise<readonly string[]>;
+  readonly sound: Promise<readonly Violation[]>;
 }
 
 /**
@@ -112,7 +113,7 @@ export class ExaminationThread {
 /** The validation of one file on a worker thread. */
 class Examination {
   readonly image: Promise<ExaminedImage>;
-  readonly sound: Promise<readonly string[]>;
+  readonly sound: Promise<readonly Violation[]>;
   hasFailed = false;
   /** Whether the thread is ready for another file. */
   isOver = false;

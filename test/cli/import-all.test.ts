@@ -1,5 +1,6 @@
 // Plan: long, shared-servers
 
+import { execFileSync } from 'node:child_process';
 import { copyFileSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
@@ -14,7 +15,7 @@ import { connectTo } from '../../src/runtime/native/endpoints.ts';
 import { freeSpaceOf } from '../../src/storage/disk/free-space.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
-import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
+import { daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { sharedCluster, sharedDaemon } from '../support/shared-servers.ts';
 import { TokenSigner } from '../support/tokens.ts';
@@ -36,6 +37,26 @@ t.test('the name of a dumped file leads back to its database', async (t) => {
   }
   t.equal(databaseOfFile('a%20b.db'), 'a%20b', 'a name that no dump has');
   t.equal(databaseOfFile(fileNameOf('x'.repeat(300))), undefined);
+});
+
+t.test('a printed repair runs on its own databases alone, whatever their names', async (t) => {
+  const { address } = await sharedDaemon();
+  const directory = await temporaryDirectory(t);
+  const zips = { "it's $(a)": '10115', '-b': '20095', code: '01067' };
+  for (const [name, zip] of Object.entries(zips)) {
+    sqlite(
+      join(directory, `${name}.db`),
+      `CREATE TABLE t (zip text DEFAULT '\nSQL\nexit 3\n'); INSERT INTO t VALUES ('${zip}');
+      PRAGMA writable_schema=ON; UPDATE sqlite_schema SET sql = replace(sql, 'text', 'integer')`,
+    );
+  }
+  const { err } = await builtDqlited(['import', '-s', address, '--all', directory]);
+  const loops = err.match(/^for .*?^done$/gms) ?? [];
+  t.equal(loops.length, 2, 'one repairs two databases, and one lists the rows of the third');
+  const script = `dqlited() { ${program} "$@"; }\n${loops.join('\n')}`;
+  t.match(execFileSync('sh', ['-c', script, 'sh', '-s', address], { encoding: 'utf8' }), '01067');
+  const each = ['sql', '-s', address, '--each', '*', 'SELECT quote(zip) FROM t'];
+  t.match(await dqlited(each), { out: /^-b +20095\ncode +'01067'\nit's \$\(a\) +10115$/m });
 });
 
 t.test('a directory is imported past a failure, and a second run keeps changes', async (t) => {

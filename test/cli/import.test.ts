@@ -177,6 +177,7 @@ t.test('rows that violate a type or NOT NULL are imported, with a repair that wo
     path,
     `CREATE TABLE "a.b" (id INTEGER PRIMARY KEY, zip integer, name text /* n */, kind text /* k */);
     CREATE INDEX by_zip ON "a.b" (zip); CREATE TABLE s (n text /* s */) STRICT; INSERT INTO s VALUES ('7');
+    CREATE TABLE r (z real /* t */); INSERT INTO r VALUES (0.1 + 0.2);
     INSERT INTO "a.b" SELECT value, 10000 + value, nullif(value % 2, 0), NULL FROM generate_series(1, 200);
     CREATE INDEX last ON "a.b" (id) WHERE id < 200`,
   );
@@ -184,10 +185,10 @@ t.test('rows that violate a type or NOT NULL are imported, with a repair that wo
   redefine(path, '/* n */', 'NOT NULL');
   redefine(path, '/* k */', "NOT NULL DEFAULT ''plain''");
   redefine(path, 'text /* s */', 'integer');
+  redefine(path, 'real /* t */', 'text');
   const { code, err } = await load('altered', path);
   t.equal(code, 0, err);
-  t.match(err, 'a.b.zip (type), a.b.name (NOT NULL), a.b.kind (NOT NULL)');
-  t.match(err, 's.n (type)');
+  t.match(err, 'a.b.zip (type), a.b.name (NOT NULL), a.b.kind (NOT NULL), s.n (type)');
   // With a change feed, SQLite deletes a table's rows one by one, and so needs intact indexes.
   await dqlited(['database', 'set', '-s', daemon.address, 'altered', 'changes', 'on']);
   const repair =
@@ -196,7 +197,7 @@ t.test('rows that violate a type or NOT NULL are imported, with a repair that wo
       ?.join('\n')
       .replace('<value>', "'none'") ?? '';
   t.match(await sql('altered', repair), { code: 0, err: '' });
-  t.match(await contentOf('altered'), ",'10002','none','plain')");
+  t.match(await contentOf('altered'), /,'10002','none','plain'\).*'0.30000000000000004'/s);
 
   // Hundreds of violations come before this finding.
   redefine(path, 'id < 200', 'id < 201');
@@ -231,25 +232,21 @@ t.test('a repair is printed only if every value converts exactly', async (t) => 
     path,
     `CREATE TABLE codes (z text /* i */); CREATE TABLE keys (z text /* i */ UNIQUE);
     CREATE TABLE words (z text /* i */) STRICT; CREATE TABLE large (z text /* r */);
-    CREATE TABLE bytes (z text /* b */) STRICT; CREATE TABLE exact (z real /* t */);
+    CREATE TABLE bytes (z text /* b */) STRICT;
     INSERT INTO codes VALUES ('01067'), ('250.00'), ('12345678901234567890'), ('10115'), (NULL);
     INSERT INTO keys VALUES ('007'), ('7'); INSERT INTO words VALUES ('abc'), ('4');
-    INSERT INTO large VALUES ('9007199254740993'), ('1.5'); INSERT INTO bytes VALUES ('x'), (NULL);
-    INSERT INTO exact VALUES (0.1 + 0.2)`,
+    INSERT INTO large VALUES ('9007199254740993'), ('1.5'); INSERT INTO bytes VALUES ('x'), (NULL)`,
   );
   redefine(path, 'text /* i */', 'integer');
   redefine(path, 'text /* r */', 'real');
   redefine(path, 'text /* b */', 'blob');
-  redefine(path, 'real /* t */', 'text');
   const { code, err } = await load('inexact', path);
   t.equal(code, 0, err);
   t.strictSame(err.match(/\d+(?= of the table's rows)/g), ['3', '1', '1', '1', '1']);
   const { out } = await sql('inexact', err.match(/^ {2}.*/gm)?.join('\n') ?? '');
   const listed = '01067 250.00 12345678901234567890 007 abc 9007199254740993 x';
   t.equal(out.match(/^[^z\s-].*/gm)?.join(' '), listed);
-  t.match(await sql('inexact', '.dump'), {
-    out: /^(?=.*'01067')(?=.*'007').*'0.30000000000000004'/s,
-  });
+  t.match(await sql('inexact', '.dump'), { out: /^(?=.*'01067')(?=.*'007')/s });
 });
 
 t.test("there is no repair if 7 and '7' would meet in a unique index", async (t) => {
@@ -262,27 +259,31 @@ t.test("there is no repair if 7 and '7' would meet in a unique index", async (t)
   redefine(path, '/* t */', 'text');
   const { err } = await load('twins', path);
   t.match(err, /twins.z .* 2 of the table's rows would become equal in a unique index/);
-  const script = `${err.match(/^ {2}.*/gm)?.join('\n')} PRAGMA integrity_check(apart)`;
-  t.match(await sql('twins', script), { code: 0, out: /^7\s+7\s.*^ok$/ms });
+  t.match(await sql('twins', /^ {2}.*/m.exec(err)?.[0] ?? ''), { code: 0, out: /^7\s+7\s/m });
+  sqlite(path, 'DROP TABLE twins');
+  const repair = /^ {2}.*/m.exec((await load('apart', path)).err)?.[0];
+  t.match(await sql('apart', `${repair} PRAGMA integrity_check`), { code: 0, out: /^ok$/m });
 });
 
-t.test('a repair changes no value in a database that it was not printed for', async (t) => {
-  const imported = async (name: string, type: string, value: string): Promise<string> => {
-    const table = 'CREATE TABLE t (z text /* z */, n text /* n */)';
-    sqlite(file(name), `${table}; INSERT INTO t VALUES ('7', '${value}')`);
-    redefine(file(name), 'text /* z */', 'integer');
-    redefine(file(name), 'text /* n */', type);
-    return (await load(name, file(name))).err;
+t.test('no table is repaired while a trigger could change a value in another', async (t) => {
+  const imported = async (name: string, zip: string): Promise<string> => {
+    sqlite(
+      file(name),
+      `CREATE TABLE orders (state text /* n */); CREATE TABLE people (zip text /* z */, n);
+      CREATE INDEX by_zip ON people (zip, n); INSERT INTO orders VALUES (NULL);
+      CREATE TRIGGER counts AFTER UPDATE ON orders BEGIN UPDATE people SET n = n + 1; END;
+      INSERT INTO people VALUES ('${zip}', 0)`,
+    );
+    redefine(file(name), 'text /* z */', 'numeric');
+    redefine(file(name), '/* n */', "NOT NULL DEFAULT ''new''");
+    const script = (await load(name, file(name))).err.match(/^ {2}.*/gm)?.join('\n');
+    t.match(await sql(name, script ?? ''), { code: 0 }, zip);
+    return (await sql(name, '.dump')).out;
   };
-  const repair = /^ {2}.*/m.exec(await imported('own', 'numeric', '2024-01-31'))?.[0] ?? '';
-  t.match(await sql('own', `${repair} PRAGMA integrity_check`), { code: 0, out: /^ok$/m });
-  const values = ['01067', '1e3', '1.10', ' 7', '12345678901234567890', '1.0e+18'];
-  const others = [...values.map((value) => ['numeric', value]), ['real', '5']];
-  for (const [at, [type = '', value = '']] of others.entries()) {
-    await imported(`other-${at}`, type, value);
-    t.match(await sql(`other-${at}`, repair), { code: 1, err: /a value would change/ }, value);
-    t.match(await sql(`other-${at}`, 'SELECT quote(n) FROM t'), { out: `'${value}'` });
-  }
+  await imported('exact', '10115');
+  t.match(await contentOf('exact'), /VALUES\(1,'new'\).*VALUES\(1,10115,1\)/s);
+  for (const zip of ['01067', '1e3', '1.10', ' 7', '12345678901234567890', '1.0e+18'])
+    t.match(await imported(`zip ${zip}`, zip), `('${zip}',0)`);
 });
 
 t.test('pages that change on their way replace nothing', async (t) => {

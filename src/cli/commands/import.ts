@@ -5,6 +5,7 @@ import { type LoadTarget, loadFile } from '../../admin/load.ts';
 import { Failure, UsageError } from '../../base/errors.ts';
 import { DatabaseConnection } from '../../client/internal.ts';
 import { pageBytes } from '../../protocol/commands.ts';
+import { violationText } from '../../sqlite-file/violation.ts';
 import { signalOf } from '../../wire/deadline.ts';
 import { confirmReplacingDatabase, notReplaced, wouldAsk, yesOption } from '../confirm.ts';
 import { DryRunRoom } from '../dry-run-room.ts';
@@ -176,7 +177,8 @@ export async function importFile(
     const replacing = hasReplaced ? ', replacing its previous contents' : '';
     const verb = isDryRun ? 'would load' : 'loaded';
     if (!doubts) say(terminal, `${verb} ${bytes} bytes into ${database}${replacing}`);
-    for (const warning of [...file.notes, ...(await file.sound)]) say(terminal, warning);
+    for (const warning of [...file.notes, ...(await file.sound).map(violationText)])
+      say(terminal, warning);
     if (doubts) throw new Failure(doubts);
   });
 }

@@ -14,6 +14,7 @@ import {
   type SqliteFileOptions,
   withSqliteFile,
 } from '../../sqlite-file/sqlite-file.ts';
+import { violationText } from '../../sqlite-file/violation.ts';
 import { type DatabaseRoutesDependencies, recordChange, withDatabases } from './database-routes.ts';
 import type { Exchange } from './exchange.ts';
 import { HttpError, malformed } from './http-error.ts';
@@ -93,7 +94,7 @@ async function importFile(exchange: Exchange, deps: FileRoutesDependencies): Pro
         path,
         { name, signal, askServer: () => databases.sqlFeatures(database) },
         async (file) => {
-          warnings = [...file.notes, ...(await file.sound)];
+          warnings = [...file.notes, ...(await file.sound).map(violationText)];
           // The leader checks too, but not if the schema is unreadable.
           if (replaces === 'empty' && (await databases.hasContent(database)))
             throw notReplaced(database);

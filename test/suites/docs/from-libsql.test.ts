@@ -83,17 +83,16 @@ t.test(`${page} works as written`, { skip: packages.missing ?? false }, async (t
       '--dry-run',
       async (output) => {
         t.match(output, /a real run would report: 2 imported\n.*\n2 imported\n$/s);
-        t.match(output, /^(?=.*customer.zip[^\n]*\n[^\n]*\n {2}in acme\n)(?=.* in globex\n)/s);
-        const repairs = new Set(output.match(/^ {2}BEGIN.*/gm));
-        t.equal(repairs.size, 1, 'databases with the same schema share a repair');
-        write('repair.sql', [...repairs].join('\n'));
+        t.match(output, /customer.zip.*\nfor name in acme; /);
+        t.match(output, /customer.plan.*\nfor name in globex; /);
+        write('repair.sh', output.match(/^for .*?^done$/gms)?.join('\n') ?? '');
         await inLibsql('acme', "INSERT INTO customer VALUES (2, '10115', 'pro')");
       },
     ],
     ['--rehearse', (output) => t.match(output, /acme +0 +nothing\n.*globex +1 +nothing\n/s)],
     ['--yes', (output) => t.match(output, /\n1 replaced, 1 unchanged\n.*\n2 unchanged\n$/s)],
     [
-      'repair.sql',
+      'repair.sh',
       async () => {
         const checked = await type("dqlited sql --each '*' 'PRAGMA integrity_check'");
         t.match(checked, /acme +ok\nglobex +ok\n/);

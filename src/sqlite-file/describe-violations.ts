@@ -1,8 +1,8 @@
-import { hash } from 'node:crypto';
 import type { Database } from '@sqlite.org/sqlite-wasm';
-import { quotedName, quotedText } from '../base/sql-names.ts';
+import { quotedName } from '../base/sql-names.ts';
 import { declaredColumn, TableText } from '../base/table-text.ts';
 import { affinityOf } from '../changes/diff/affinity.ts';
+import type { Violation } from './violation.ts';
 
 /** A finding of the integrity check about a value that violates its column's type or NOT NULL. */
 export const violationPattern = /^(NULL|NUMERIC|TEXT|non-[A-Z]+) value in /;
@@ -13,35 +13,50 @@ const listUniqueKeys = `SELECT l.name AS "index", cid, coll FROM pragma_index_li
 
 type Column = ReturnType<typeof columnsOf>[number];
 
-/** Returns a warning for each table that such findings are about, with a repair if one works. */
-export function describeViolations(database: Database, findings: ReadonlySet<string>): string[] {
+/**
+ * Returns one repair for the whole file. If any table has no lossless repair, returns a warning for
+ * each such table instead, because a trigger could carry another table's repair into it.
+ */
+export function describeViolations(database: Database, findings: ReadonlySet<string>): Violation[] {
   if (findings.size === 0) return [];
-  return database.selectArrays(listTables).flatMap(([name, sql]) => {
+  const tables = database.selectArrays(listTables).flatMap(([name, sql]) => {
     const [table, text] = [String(name), new TableText(String(sql))];
     const columns = columnsOf(database, table, text, findings);
-    const what = columns.flatMap(({ hasMisfits, hasNulls, label }) => {
-      const rules = [hasNulls && 'NOT NULL', hasMisfits && 'type'].filter(Boolean);
-      return rules.length > 0 ? `${label} (${rules.join(' and ')})` : [];
-    });
-    if (what.length === 0) return [];
-    const warning = `warning: rows violate the definition of ${what.join(', ')}, as libSQL's ALTER COLUMN leaves them. Queries can miss these rows, and updating them can damage an index`;
-    const stored = columns.filter(({ isStored }) => isStored);
-    const obstacles = {
-      'do not convert exactly': stored.flatMap((one) =>
-        text.isStrict && one.hasMisfits ? misfitTest(one) : lossTest(one),
-      ),
+    return columns.some(isViolated) ? [{ columns, isStrict: text.isStrict, table }] : [];
+  });
+  const obstacles = tables.flatMap(({ columns, isStrict, table }) => {
+    const misfits = columns.filter(({ hasMisfits, isStored }) => hasMisfits && isStored);
+    const reasons = {
+      'do not convert exactly': misfits.flatMap(isStrict ? misfitTest : lossTest),
       'would become equal in a unique index': collisionTests(database, table, columns),
     };
-    for (const [reason, tests] of Object.entries(obstacles)) {
+    for (const [reason, tests] of Object.entries(reasons)) {
       const rows = `FROM ${quotedName(table)} WHERE ${tests.join(' OR ') || 0}`;
       const count = database.selectValue(`SELECT count(*) ${rows}`);
-      if (count !== 0)
-        return `${warning}. There is no repair, because the values of ${count} of the table's rows ${reason}. To keep them, restore the old type with libSQL's ALTER COLUMN, and import again. This lists them:\n  SELECT * ${rows};`;
+      const warning = `${warningOf(columns)}. This database has no repair, because the values of ${count} of the table's rows ${reason}. To keep them, restore the old type with libSQL's ALTER COLUMN, and import again. This lists them`;
+      if (count !== 0) return [{ warning, sql: `SELECT * ${rows};` }];
     }
-    const own = ', with your own <value> (in a unique column, an expression that differs by row)';
-    const needsValue = stored.some(({ fallback, hasNulls }) => hasNulls && fallback === null);
-    return `${warning}, so first run this SQL on the cluster${needsValue ? own : ''}:\n  ${repairOf(table, text, stored)}`;
+    return [];
   });
+  if (obstacles.length > 0 || tables.length === 0) return obstacles;
+  const all = tables.flatMap(({ columns }) => columns);
+  const needsValue = all.some((one) => one.isStored && one.hasNulls && one.fallback === null);
+  const own = ', with your own <value> (in a unique column, an expression that differs by row)';
+  // Tables without NULLs come first, so that their indexes are sound before an UPDATE fires triggers.
+  const repairs = tables.map(({ columns, table }) => repairOf(table, columns));
+  const statements = repairs.sort((a, b) => a.length - b.length).flat();
+  const warning = `${warningOf(all)}, so first run this SQL on the imported database${needsValue ? own : ''}`;
+  return [{ warning, sql: `BEGIN IMMEDIATE; ${statements.join('; ')}; COMMIT;` }];
+}
+
+const isViolated = ({ hasMisfits, hasNulls }: Column): boolean => hasMisfits || hasNulls;
+
+function warningOf(columns: readonly Column[]): string {
+  const what = columns.filter(isViolated).map(({ hasMisfits, hasNulls, label }) => {
+    const rules = [hasNulls && 'NOT NULL', hasMisfits && 'type'].filter(Boolean);
+    return `${label} (${rules.join(' and ')})`;
+  });
+  return `warning: rows violate the definition of ${what.join(', ')}, as libSQL's ALTER COLUMN leaves them. Queries can miss these rows, and updating them can damage an index`;
 }
 
 function columnsOf(database: Database, table: string, text: TableText, found: ReadonlySet<string>) {
@@ -67,15 +82,10 @@ function columnsOf(database: Database, table: string, text: TableText, found: Re
   });
 }
 
-/**
- * Returns SQL that converts a table's rows. It fails without a change on a table with another
- * definition, or with a value that would read differently, so it is safe on any database.
- */
-function repairOf(table: string, { sql }: TableText, columns: readonly Column[]): string {
-  const name = quotedName(table);
-  const differs = `name = ${quotedText(table)} AND sha256(sql) <> x'${hash('sha256', sql)}'`;
-  const loses = columns.flatMap(lossTest).join(' OR ');
-  const nulls = columns.filter(({ fallback, hasNulls }) => hasNulls || fallback !== null);
+/** Returns an UPDATE that fills a table's NULLs, if it has any, and a statement that converts its rows. */
+function repairOf(table: string, all: readonly Column[]): string[] {
+  const [name, columns] = [quotedName(table), all.filter(({ isStored }) => isStored)];
+  const nulls = columns.filter(({ hasNulls }) => hasNulls);
   const values = nulls.map(
     ({ fallback, quoted }) => `${quoted} = coalesce(${quoted}, ${fallback ?? '<value>'})`,
   );
@@ -83,17 +93,8 @@ function repairOf(table: string, { sql }: TableText, columns: readonly Column[])
   const isNull = nulls.map(({ quoted }) => `typeof(${quoted}) = 'null'`).join(' OR ');
   // Restating any one column makes the server convert every row and rebuild the table's indexes.
   const { definition, quoted } = columns.find((one) => !isKey(one)) ?? (columns[0] as Column);
-  const statements = [
-    'BEGIN IMMEDIATE',
-    'CREATE TEMP TABLE repair_guard (n CONSTRAINT "the table differs, or a value would change" CHECK (0))',
-    `INSERT INTO repair_guard SELECT 1 FROM sqlite_schema WHERE ${differs}`,
-    loses && `INSERT INTO repair_guard SELECT 1 FROM ${name} WHERE ${loses}`,
-    'DROP TABLE repair_guard',
-    isNull && `UPDATE ${name} SET ${values.join(', ')} WHERE ${isNull}`,
-    `ALTER TABLE ${name} ALTER COLUMN ${quoted} TO ${definition}`,
-    'COMMIT;',
-  ];
-  return statements.filter(Boolean).join('; ');
+  const alter = `ALTER TABLE ${name} ALTER COLUMN ${quoted} TO ${definition}`;
+  return isNull ? [`UPDATE ${name} SET ${values.join(', ')} WHERE ${isNull}`, alter] : [alter];
 }
 
 /** ALTER COLUMN checks the foreign keys of its column, which other rows may have violated before. */

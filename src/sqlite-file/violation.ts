@@ -1,0 +1,23 @@
+import { shellWord } from '../base/shell-word.ts';
+
+/**
+ * A warning about rows that violate a type or NOT NULL, with SQL that repairs or lists them. The SQL
+ * is safe only on the examined file's database, whose values have been checked.
+ */
+export interface Violation {
+  readonly warning: string;
+  readonly sql: string;
+}
+
+/** Formats the violation of a single database. */
+export function violationText({ sql, warning }: Violation): string {
+  return `${warning}:\n  ${sql}`;
+}
+
+/** Formats a violation as a shell command that runs its SQL on these databases, and on no other. */
+export function violationCommand({ sql, warning }: Violation, names: readonly string[]): string {
+  let end = 'SQL';
+  while (sql.includes(`\n${end}`)) end += '_';
+  const run = `dqlited sql "$@" -- "$name" <<'${end}' || echo "failed in $name"`;
+  return `${warning}:\nfor name in ${names.map(shellWord).join(' ')}; do ${run}\n${sql}\n${end}\ndone`;
+}
