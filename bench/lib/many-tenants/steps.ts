@@ -35,7 +35,9 @@ export class Steps {
     const turns = join(directoryUntilExit(), 'turns');
     const probe = new URL('../growth/probe.mjs', import.meta.url);
     probe.search = String(new URLSearchParams({ turns, aheadMs: '0' }));
-    const flags = ['--max-databases', '1000000', ...(memory ? ['--memory', memory] : [])];
+    // A line for each sign-up would fill the log that is kept, and hide the cause of a failure.
+    const flags = ['--max-databases', '1000000', '--log-level', 'warn'];
+    if (memory) flags.push('--memory', memory);
     const site = await startSite(servers, { preload: probe.href, flags });
     return new Steps(site, probe.href, turns, restMs);
   }
@@ -77,6 +79,12 @@ export class Steps {
   /** Creates the template, and `count` copies of it. */
   async fill(count: number): Promise<void> {
     await addTemplate(this.site);
+    // The clients would wait for a dead server for a long time.
+    const watch = setInterval(() => {
+      const dead = this.site.servers.nodes.find(({ process }) => !process.running)?.process;
+      if (dead !== undefined)
+        throw new Error(`a server ${dead.ending}: ${dead.log().slice(-8000)}`);
+    }, 1000);
     while (this.#count < count) {
       const first = this.#count;
       const size = Math.min(Math.ceil(count / fillSteps), count - first);
@@ -87,6 +95,7 @@ export class Steps {
         size,
       );
     }
+    clearInterval(watch);
   }
 
   rest(): Promise<void> {
