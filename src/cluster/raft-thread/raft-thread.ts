@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { getHeapStatistics } from 'node:v8';
 import type { Worker } from 'node:worker_threads';
 import { needsRestart } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
@@ -117,7 +118,7 @@ export class RaftThread {
     channel.serve(services.machine, new MachineEnd(channel, this.consensus, minReportBytes));
     channel.serve(services.logger, deps.logger);
     channel.serve(services.mainThread, {
-      ping: () => {},
+      ping: () => getHeapStatistics().used_heap_size,
       useAddresses: (host, ips) => resolver.learn(host, ips),
       probed: () => this.#descriptors.confirmed(),
       fatal: (error) => this.#fail(unpackError(error)),

@@ -155,7 +155,7 @@ class RaftWorker implements RaftThreadService {
       leads: () => this.#leads(),
       ask: (responded) => void this.#main.call('ping').then(responded),
       activity: () => system.activityOf('main'),
-      hangs: () => this.#mainThreadHangs(limitMs),
+      hangs: (silentMs) => this.#mainThreadHangs(silentMs),
     });
   }
 

@@ -116,8 +116,8 @@ export interface RaftThreadService {
 
 /** The main thread's control interface. */
 export interface MainThreadService {
-  /** A no-op whose response shows that the main thread is not hung. */
-  ping(): void;
+  /** Shows that the main thread is not hung, and returns the size of its heap in bytes. */
+  ping(): number;
   /**
    * Reports that the test descriptor has reached the Raft thread, which shows that sockets can be
    * moved between the threads (see `DescriptorSender.confirmed`).

@@ -5,9 +5,9 @@ import { VirtualClock } from '../../suites/sim/virtual-clock.ts';
 /**
  * Creates a watchdog with a one-second limit, for a simulated main thread. The thread responds to
  * the watchdog if `responses` is true, and uses `per100Ms` milliseconds of CPU time in every 100 ms.
- * The server is the leader from `leadsFromMs` on.
+ * The server is the leader from `leadsFromMs` on. With a `heap`, it responds once.
  */
-function watched(responses: boolean, per100Ms: number, sleeps = false, leadsFromMs = 0) {
+function watched(responses: boolean, per100Ms: number, sleeps = false, leadsFromMs = 0, heap = 0) {
   const clock = new VirtualClock();
   const seen = { hangs: 0, asked: 0 };
   const watch = new MainThreadWatchdog({
@@ -17,7 +17,7 @@ function watched(responses: boolean, per100Ms: number, sleeps = false, leadsFrom
     leads: () => clock.now() >= leadsFromMs,
     ask: (responded) => {
       seen.asked++;
-      if (responses) responded();
+      if (responses || (heap > 0 && seen.asked === 1)) responded(heap);
     },
     activity: () => ({ processorMs: (clock.now() / 100) * per100Ms, sleeps }),
     hangs: () => seen.hangs++,
@@ -55,5 +55,13 @@ t.test('one that runs or sleeps without a response hangs', (t) => {
 t.test('one that gets no processor time does not', (t) => {
   t.equal(watched(false, 0).until(60_000).hangs, 0);
   t.equal(watched(false, 1).until(60_000).hangs, 0);
+  t.end();
+});
+
+t.test('one with a large heap may pause for a garbage collection', (t) => {
+  const { until } = watched(false, 100, false, 0, 1024 ** 3);
+  t.equal(until(15_000).hangs, 0);
+  t.equal(until(30_000).hangs, 1);
+  t.equal(watched(false, 100, false, 0, 1024 ** 2).until(3100).hangs, 1, 'a small heap may not');
   t.end();
 });
