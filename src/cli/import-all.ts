@@ -4,7 +4,7 @@ import { equalsFile, type LoadedFile, type LoadTarget, loadFile } from '../admin
 import { Failure, isExpected } from '../base/errors.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { ExaminationThread, type SqliteFile } from '../sqlite-file/sqlite-file.ts';
-import { type Violation, violationCommand } from '../sqlite-file/violation.ts';
+import { repairCommand, type Violation, violationText } from '../sqlite-file/violation.ts';
 import { ClientError } from '../wire/client-error.ts';
 import { signalOf } from '../wire/deadline.ts';
 import { databaseFilesIn } from './database-files.ts';
@@ -22,7 +22,7 @@ const concurrency = 4;
 
 const outcomes = ['imported', 'replaced', 'unchanged', 'different', 'failed', 'not tried'] as const;
 type Outcome = (typeof outcomes)[number];
-type Warning = { readonly database: string; readonly what: string | Violation };
+type Warning = { readonly database: string; readonly text: string; readonly repair?: Violation };
 
 /**
  * Imports each SQLite file of a directory, unless its database equals it already.
@@ -56,12 +56,16 @@ export async function importAll(
       const database = prefix + name;
       const exists = existing.has(database);
       const load = async (file: SqliteFile): Promise<Outcome> => {
-        const found = [...file.notes, ...(await file.sound)];
+        const violations = (await file.sound).map((one) => ({
+          text: violationText(one),
+          ...(one.isRepair && { repair: one }),
+        }));
+        const found = [...file.notes.map((text) => ({ text })), ...violations];
         const outcome = await settle(file, { database, leader }, exists, options);
         if (outcome === 'imported' || outcome === 'replaced')
           room?.take(file.pageCount * pageBytes, exists ? undefined : existing.size);
         if (outcome === 'different') report(`${database} exists, and differs from ${path}`);
-        else warnings.push(...found.map((what) => ({ database, what })));
+        else warnings.push(...found.map((one) => ({ database, ...one })));
         return outcome;
       };
       try {
@@ -86,11 +90,10 @@ export async function importAll(
     leaders.map((one) => one.reusingConnections(() => work(one, new ExaminationThread()))),
   ).finally(() => progress.end());
   for (const _file of remaining) results.push('not tried');
-  for (const [, group] of groupedBy(warnings, ({ what }) => JSON.stringify(what))) {
+  for (const [text, group] of groupedBy(warnings, (warning) => warning.text)) {
     const names = group.map(({ database }) => database).sort(compareNames);
-    const { what } = group[0] as Warning;
-    const isNote = typeof what === 'string';
-    say(terminal, isNote ? `${what}\n  in ${names.join(' ')}` : violationCommand(what, names));
+    const repair = group[0]?.repair;
+    say(terminal, repair ? repairCommand(repair, names) : `${text}\n  in ${names.join(' ')}`);
   }
   const count = (outcome: Outcome): number => results.filter((one) => one === outcome).length;
   const counts = outcomes.filter(count).map((outcome) => `${count(outcome)} ${outcome}`);

@@ -1,5 +1,6 @@
+import { hash } from 'node:crypto';
 import type { Database } from '@sqlite.org/sqlite-wasm';
-import { quotedName } from '../base/sql-names.ts';
+import { quotedName, quotedText } from '../base/sql-names.ts';
 import { declaredColumn, TableText } from '../base/table-text.ts';
 import { affinityOf } from '../changes/diff/affinity.ts';
 import type { Violation } from './violation.ts';
@@ -14,39 +15,38 @@ const listUniqueKeys = `SELECT l.name AS "index", cid, coll FROM pragma_index_li
 type Column = ReturnType<typeof columnsOf>[number];
 
 /**
- * Returns one repair for the whole file. If any table has no lossless repair, returns a warning for
- * each such table instead, because a trigger could carry another table's repair into it.
+ * Returns one repair for the whole file, which makes the definitions and the rows agree without
+ * changing how any value reads. If a table has no such repair, returns a warning about its rows.
  */
 export function describeViolations(database: Database, findings: ReadonlySet<string>): Violation[] {
   if (findings.size === 0) return [];
   const tables = database.selectArrays(listTables).flatMap(([name, sql]) => {
     const [table, text] = [String(name), new TableText(String(sql))];
     const columns = columnsOf(database, table, text, findings);
-    return columns.some(isViolated) ? [{ columns, isStrict: text.isStrict, table }] : [];
+    return columns.some(isViolated) ? [{ columns, table, text }] : [];
   });
-  const obstacles = tables.flatMap(({ columns, isStrict, table }) => {
+  const obstacles = tables.flatMap(({ columns, table, text }) => {
     const misfits = columns.filter(({ hasMisfits, isStored }) => hasMisfits && isStored);
     const reasons = {
-      'do not convert exactly': misfits.flatMap(isStrict ? misfitTest : lossTest),
-      'would become equal in a unique index': collisionTests(database, table, columns),
+      'do not convert exactly. An UPDATE or ALTER COLUMN would convert them, so first restore the old type':
+        misfits.flatMap(text.isStrict ? misfitTest : lossTest),
+      "would become equal in a unique index, like 7 and '7', so first change or delete one of each pair":
+        collisionTests(database, table, columns),
     };
     for (const [reason, tests] of Object.entries(reasons)) {
       const rows = `FROM ${quotedName(table)} WHERE ${tests.join(' OR ') || 0}`;
       const count = database.selectValue(`SELECT count(*) ${rows}`);
-      const warning = `${warningOf(columns)}. This database has no repair, because the values of ${count} of the table's rows ${reason}. To keep them, restore the old type with libSQL's ALTER COLUMN, and import again. This lists them`;
-      if (count !== 0) return [{ warning, sql: `SELECT * ${rows};` }];
+      const warning = `${warningOf(columns)}. This database has no repair, because the values of ${count} of the table's rows ${reason}. This lists them`;
+      if (count !== 0) return [{ warning, sql: `SELECT * ${rows};`, isRepair: false }];
     }
     return [];
   });
   if (obstacles.length > 0 || tables.length === 0) return obstacles;
   const all = tables.flatMap(({ columns }) => columns);
-  const needsValue = all.some((one) => one.isStored && one.hasNulls && one.fallback === null);
-  const own = ', with your own <value> (in a unique column, an expression that differs by row)';
-  // Tables without NULLs come first, so that their indexes are sound before an UPDATE fires triggers.
-  const repairs = tables.map(({ columns, table }) => repairOf(table, columns));
-  const statements = repairs.sort((a, b) => a.length - b.length).flat();
-  const warning = `${warningOf(all)}, so first run this SQL on the imported database${needsValue ? own : ''}`;
-  return [{ warning, sql: `BEGIN IMMEDIATE; ${statements.join('; ')}; COMMIT;` }];
+  const allowing = all.some(({ hasNulls }) => hasNulls) ? ', which also drops those NOT NULLs' : '';
+  const warning = `${warningOf(all)}, so first run this SQL on the imported database${allowing}`;
+  const statements = tables.flatMap(({ columns, table, text }) => repairOf(table, text, columns));
+  return [{ warning, sql: `BEGIN IMMEDIATE; ${statements.join('; ')}; COMMIT;`, isRepair: true }];
 }
 
 const isViolated = ({ hasMisfits, hasNulls }: Column): boolean => hasMisfits || hasNulls;
@@ -60,21 +60,16 @@ function warningOf(columns: readonly Column[]): string {
 }
 
 function columnsOf(database: Database, table: string, text: TableText, found: ReadonlySet<string>) {
-  const keys = database.selectObjects(listUniqueKeys, [table]).map(({ cid }) => cid);
   return database.selectObjects('SELECT * FROM pragma_table_xinfo(?)', [table]).map((row, at) => {
-    const [label, tokens] = [`${table}.${row.name}`, text.columns[at]?.tokens ?? []];
+    const label = `${table}.${row.name}`;
     const own = [...found].filter((one) => one.replace(violationPattern, '') === label);
     const hasNulls = own.includes(`NULL value in ${label}`);
-    // A default cannot replace the NULLs of a column that may have to be unique. -2 is an expression.
-    const isUnique = row.pk !== 0 || keys.includes(at) || keys.includes(-2);
-    const isFilled = row.notnull === 1 && !isUnique && !/^null$/i.test(String(row.dflt_value));
     const isAny = text.isStrict && row.type === 'ANY';
     return {
+      at,
       label,
       quoted: quotedName(String(row.name)),
-      definition: text.sql.slice(tokens[0]?.start, tokens.at(-1)?.end),
-      affinity: isAny ? 'blob' : affinityOf(declaredColumn(tokens).type),
-      fallback: isFilled ? row.dflt_value : null,
+      affinity: isAny ? 'blob' : affinityOf(declaredColumn(text.columns[at]?.tokens ?? []).type),
       isStored: row.hidden === 0,
       hasNulls,
       hasMisfits: own.length > +hasNulls,
@@ -82,24 +77,37 @@ function columnsOf(database: Database, table: string, text: TableText, found: Re
   });
 }
 
-/** Returns an UPDATE that fills a table's NULLs, if it has any, and a statement that converts its rows. */
-function repairOf(table: string, all: readonly Column[]): string[] {
-  const [name, columns] = [quotedName(table), all.filter(({ isStored }) => isStored)];
-  const nulls = columns.filter(({ hasNulls }) => hasNulls);
-  const values = nulls.map(
-    ({ fallback, quoted }) => `${quoted} = coalesce(${quoted}, ${fallback ?? '<value>'})`,
-  );
-  // SQLite takes `IS NULL` to be false for a NOT NULL column, without reading the rows.
-  const isNull = nulls.map(({ quoted }) => `typeof(${quoted}) = 'null'`).join(' OR ');
+/**
+ * Returns the statements that repair a table. They fill no NULLs, because only the user knows the
+ * values, and an UPDATE would fire triggers on rows that are not converted yet.
+ */
+function repairOf(table: string, text: TableText, columns: readonly Column[]): string[] {
+  const relaxed = new TableText(allowingNulls(text, (at) => columns[at]?.hasNulls === true));
+  const definitionOf = ({ at }: Column): string => {
+    const tokens = relaxed.columns[at]?.tokens;
+    return relaxed.sql.slice(tokens?.[0]?.start, tokens?.at(-1)?.end);
+  };
+  // ALTER COLUMN checks the foreign keys of its column, which other rows may have violated before.
+  const isKey = (one: Column): boolean => /PRIMARY|UNIQUE|REFERENCES/i.test(definitionOf(one));
+  const stored = [...columns.filter(isViolated), ...columns].filter(({ isStored }) => isStored);
+  const column = stored.find((one) => !isKey(one)) ?? (stored[0] as Column);
   // Restating any one column makes the server convert every row and rebuild the table's indexes.
-  const { definition, quoted } = columns.find((one) => !isKey(one)) ?? (columns[0] as Column);
-  const alter = `ALTER TABLE ${name} ALTER COLUMN ${quoted} TO ${definition}`;
-  return isNull ? [`UPDATE ${name} SET ${values.join(', ')} WHERE ${isNull}`, alter] : [alter];
+  const alter = `ALTER TABLE ${quotedName(table)} ALTER COLUMN ${column.quoted} TO ${definitionOf(column)}`;
+  if (columns.every((one) => one === column || !one.hasNulls)) return [alter];
+  // It also checks the other columns, so their NOT NULLs have to go first.
+  const edit = `UPDATE sqlite_schema SET sql = ${quotedText(relaxed.sql)} WHERE sha256(sql) = x'${hash('sha256', text.sql)}'`;
+  return ['PRAGMA writable_schema=ON', edit, 'PRAGMA writable_schema=RESET', alter];
 }
 
-/** ALTER COLUMN checks the foreign keys of its column, which other rows may have violated before. */
-function isKey({ definition }: Column): boolean {
-  return /PRIMARY|UNIQUE|REFERENCES/i.test(definition);
+/** Returns a table's SQL with NULL in place of NOT NULL, in the columns at the chosen positions. */
+function allowingNulls({ columns, sql }: TableText, isChosen: (at: number) => boolean): string {
+  return columns
+    .filter((_, at) => isChosen(at))
+    .flatMap(({ tokens }) => tokens.map((token, at) => [token, tokens[at + 1]] as const))
+    .reduceRight((text, [{ start, word }, next]) => {
+      const isNotNull = word === 'NOT' && next?.word === 'NULL';
+      return isNotNull ? text.slice(0, start) + text.slice(next.start) : text;
+    }, sql);
 }
 
 /** True for a number, and for a text that a numeric column converts: other texts sort after numbers. */
@@ -145,10 +153,7 @@ function collisionTests(database: Database, table: string, columns: readonly Col
 export function withNullsAllowed<T>(database: Database, check: () => T): T {
   database.exec('PRAGMA cache_spill=OFF; PRAGMA writable_schema=ON; BEGIN');
   for (const [, sql] of database.selectArrays(listTables)) {
-    const edited = new TableText(String(sql)).columns
-      .flatMap(({ tokens }) => tokens.filter((_, at) => tokens[at + 1]?.word === 'NULL'))
-      .filter(({ word }) => word === 'NOT')
-      .reduceRight((text, { end, start }) => text.slice(0, start) + text.slice(end), String(sql));
+    const edited = allowingNulls(new TableText(String(sql)), () => true);
     database.exec('UPDATE sqlite_schema SET sql = ? WHERE sql = ?', { bind: [edited, sql] });
   }
   database.exec('PRAGMA writable_schema=RESET');

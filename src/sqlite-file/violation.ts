@@ -7,6 +7,7 @@ import { shellWord } from '../base/shell-word.ts';
 export interface Violation {
   readonly warning: string;
   readonly sql: string;
+  readonly isRepair: boolean;
 }
 
 /** Formats the violation of a single database. */
@@ -14,10 +15,10 @@ export function violationText({ sql, warning }: Violation): string {
   return `${warning}:\n  ${sql}`;
 }
 
-/** Formats a violation as a shell command that runs its SQL on these databases, and on no other. */
-export function violationCommand({ sql, warning }: Violation, names: readonly string[]): string {
+/** Formats a repair as a shell command that runs its SQL on these databases, and on no other. */
+export function repairCommand({ sql, warning }: Violation, names: readonly string[]): string {
   let end = 'SQL';
   while (sql.includes(`\n${end}`)) end += '_';
-  const run = `dqlited sql "$@" -- "$name" <<'${end}' || echo "failed in $name"`;
+  const run = `echo "$name:"; dqlited sql "$@" -- "$name" <<'${end}'`;
   return `${warning}:\nfor name in ${names.map(shellWord).join(' ')}; do ${run}\n${sql}\n${end}\ndone`;
 }

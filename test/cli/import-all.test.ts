@@ -52,9 +52,10 @@ t.test('a printed repair runs on its own databases alone, whatever their names',
   }
   const { err } = await builtDqlited(['import', '-s', address, '--all', directory]);
   const loops = err.match(/^for .*?^done$/gms) ?? [];
-  t.equal(loops.length, 2, 'one repairs two databases, and one lists the rows of the third');
+  t.equal(loops.length, 1);
+  t.match(err, /has no repair.*\n {2}SELECT .*\n {2}in code\n/);
   const script = `dqlited() { ${program} "$@"; }\n${loops.join('\n')}`;
-  t.match(execFileSync('sh', ['-c', script, 'sh', '-s', address], { encoding: 'utf8' }), '01067');
+  execFileSync('sh', ['-ec', script, 'sh', '-s', address]);
   const each = ['sql', '-s', address, '--each', '*', 'SELECT quote(zip) FROM t'];
   t.match(await dqlited(each), { out: /^-b +20095\ncode +'01067'\nit's \$\(a\) +10115$/m });
 });

@@ -171,6 +171,8 @@ const redefine = (path: string, from: string, to: string): string =>
     `PRAGMA writable_schema=ON; UPDATE sqlite_schema SET sql = replace(sql, '${from}', '${to}')`,
   );
 
+const repairIn = (warnings: string): string => /BEGIN.*COMMIT;/s.exec(warnings)?.[0] ?? '';
+
 t.test('rows that violate a type or NOT NULL are imported, with a repair that works', async (t) => {
   const path = file('altered');
   sqlite(
@@ -191,13 +193,10 @@ t.test('rows that violate a type or NOT NULL are imported, with a repair that wo
   t.match(err, 'a.b.zip (type), a.b.name (NOT NULL), a.b.kind (NOT NULL), s.n (type)');
   // With a change feed, SQLite deletes a table's rows one by one, and so needs intact indexes.
   await dqlited(['database', 'set', '-s', daemon.address, 'altered', 'changes', 'on']);
-  const repair =
-    err
-      .match(/^ {2}.*/gm)
-      ?.join('\n')
-      .replace('<value>', "'none'") ?? '';
-  t.match(await sql('altered', repair), { code: 0, err: '' });
-  t.match(await contentOf('altered'), /,'10002','none','plain'\).*'0.30000000000000004'/s);
+  t.match(await sql('altered', repairIn(err)), { code: 0, err: '' });
+  t.match(await contentOf('altered'), /,'10002',NULL,NULL\).*'0.30000000000000004'/s);
+  const filling = `UPDATE "a.b" SET kind = 'plain'; ALTER TABLE "a.b" ALTER COLUMN kind TO kind text NOT NULL`;
+  t.match(await sql('altered', filling), { code: 0 }, 'the user can forbid NULL again');
 
   // Hundreds of violations come before this finding.
   redefine(path, 'id < 200', 'id < 201');
@@ -219,8 +218,7 @@ t.test('NULLs in a unique index are no duplicates, even if they violate NOT NULL
   const { code, err } = await load('nulls', path);
   t.equal(code, 0, err);
   t.match(await sql('nulls', '.schema'), { out: "email text NOT NULL DEFAULT ''" });
-  const repair = /^ {2}.*/m.exec(err)?.[0].replace('<value>', "'none-' || rowid") ?? '';
-  t.match(await sql('nulls', `${repair} PRAGMA integrity_check`), { code: 0, out: /^ok$/m });
+  t.match(await sql('nulls', `${repairIn(err)} PRAGMA integrity_check`), { out: /^ok$/m });
 
   redefine(path, 'INDEX by_known', 'UNIQUE INDEX by_known');
   t.match(await load('nulls', path), { code: 1, err: /non-unique entry in index by_known/ });
@@ -261,29 +259,28 @@ t.test("there is no repair if 7 and '7' would meet in a unique index", async (t)
   t.match(err, /twins.z .* 2 of the table's rows would become equal in a unique index/);
   t.match(await sql('twins', /^ {2}.*/m.exec(err)?.[0] ?? ''), { code: 0, out: /^7\s+7\s/m });
   sqlite(path, 'DROP TABLE twins');
-  const repair = /^ {2}.*/m.exec((await load('apart', path)).err)?.[0];
+  const repair = repairIn((await load('apart', path)).err);
   t.match(await sql('apart', `${repair} PRAGMA integrity_check`), { code: 0, out: /^ok$/m });
 });
 
-t.test('no table is repaired while a trigger could change a value in another', async (t) => {
+t.test('a repair fires no trigger, and changes no value or row', async (t) => {
   const imported = async (name: string, zip: string): Promise<string> => {
     sqlite(
       file(name),
-      `CREATE TABLE orders (state text /* n */); CREATE TABLE people (zip text /* z */, n);
-      CREATE INDEX by_zip ON people (zip, n); INSERT INTO orders VALUES (NULL);
-      CREATE TRIGGER counts AFTER UPDATE ON orders BEGIN UPDATE people SET n = n + 1; END;
-      INSERT INTO people VALUES ('${zip}', 0)`,
+      `CREATE TABLE people (zip text /* z */, n /* n */, email /* n */, kept NOT NULL,
+        g AS (lower(n)) UNIQUE ON CONFLICT REPLACE); CREATE INDEX by_zip ON people (zip, n);
+      CREATE TRIGGER counts AFTER UPDATE ON people BEGIN UPDATE people SET kept = kept + 1; END;
+      INSERT INTO people VALUES ('${zip}', NULL, 'a', 0), ('1', NULL, NULL, 0)`,
     );
     redefine(file(name), 'text /* z */', 'numeric');
-    redefine(file(name), '/* n */', "NOT NULL DEFAULT ''new''");
-    const script = (await load(name, file(name))).err.match(/^ {2}.*/gm)?.join('\n');
-    t.match(await sql(name, script ?? ''), { code: 0 }, zip);
-    return (await sql(name, '.dump')).out;
+    redefine(file(name), '/* n */', 'NOT NULL DEFAULT "email"');
+    return (await load(name, file(name))).err;
   };
-  await imported('exact', '10115');
-  t.match(await contentOf('exact'), /VALUES\(1,'new'\).*VALUES\(1,10115,1\)/s);
+  const repair = repairIn(await imported('exact', '10115'));
+  for (const run of ['first', 'second']) t.match(await sql('exact', repair), { code: 0 }, run);
+  t.match(await contentOf('exact'), /kept NOT NULL.*,10115,NULL,'a',0\).*,1,NULL,NULL,0\)/s);
   for (const zip of ['01067', '1e3', '1.10', ' 7', '12345678901234567890', '1.0e+18'])
-    t.match(await imported(`zip ${zip}`, zip), `('${zip}',0)`);
+    t.match(await imported(`zip ${zip}`, zip), /has no repair.*\n {2}SELECT .*\n$/, zip);
 });
 
 t.test('pages that change on their way replace nothing', async (t) => {

@@ -89,7 +89,7 @@ t.test(`${page} works as written`, { skip: packages.missing ?? false }, async (t
         await inLibsql('acme', "INSERT INTO customer VALUES (2, '10115', 'pro')");
       },
     ],
-    ['--rehearse', (output) => t.match(output, /acme +0 +nothing\n.*globex +1 +nothing\n/s)],
+    ['--rehearse', (output) => t.match(output, /acme +0 +nothing\n.*globex +0 +nothing\n/s)],
     ['--yes', (output) => t.match(output, /\n1 replaced, 1 unchanged\n.*\n2 unchanged\n$/s)],
     [
       'repair.sh',
