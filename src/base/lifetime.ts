@@ -1,8 +1,10 @@
+import type { Attachment } from './attached-map.ts';
+
 /**
  * One database, as opposed to its name, which passes to another database after a drop.
  *
- * Whatever a server remembers about a database must be stored under its lifetime, normally in a
- * `WeakMap`. The next database of that name then starts with nothing, without any code to forget.
+ * Whatever a server remembers about a database must be stored under its lifetime, normally in an
+ * `AttachedMap`. The next database of that name then starts with nothing, without any code to forget.
  */
 export class Lifetime {
   /**
@@ -10,4 +12,5 @@ export class Lifetime {
    * does not show which of its databases were dropped and created again.
    */
   endedBy: 'drop' | 'snapshot' | undefined;
+  attachments: Attachment | undefined;
 }

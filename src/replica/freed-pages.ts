@@ -1,3 +1,4 @@
+import { AttachedMap } from '../base/attached-map.ts';
 import type { Clock } from '../base/clock.ts';
 import { pageBytes } from '../protocol/commands.ts';
 import { usedPageCount } from '../vfs/max-size.ts';
@@ -32,7 +33,7 @@ export class FreedPages {
    * For each database, the number of free pages that have already been evicted from memory (see
    * `note`). The number is lowered when SQLite reuses some of them.
    */
-  readonly #known = new WeakMap<Database, number>();
+  readonly #known = new AttachedMap<Database, number>();
   /** Databases that have recently freed many pages. */
   readonly #recentlyFreed = new Set<Database>();
 

@@ -1,4 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { AttachedMap } from '../base/attached-map.ts';
 import type { Term } from '../base/ids.ts';
 import { settingsDatabase } from '../protocol/database-settings.ts';
 import { textOfName } from '../protocol/kinds.ts';
@@ -28,7 +29,7 @@ export class StoredStringsCheck {
   readonly #machine: SqlStateMachine;
   /** The check of the present or last leadership. */
   #checked = Promise.resolve();
-  readonly #schemaCookies = new WeakMap<Database, number>();
+  readonly #schemaCookies = new AttachedMap<Database, number>();
   readonly #changed = new Set<Database>();
   #rereadMs = 0;
   /** The last answer, because the databases of tenants have the same schema. */

@@ -1,3 +1,4 @@
+import { AttachedMap } from '../base/attached-map.ts';
 import type { Clock } from '../base/clock.ts';
 import type { Lifetime } from '../base/lifetime.ts';
 import { textOfName } from '../protocol/kinds.ts';
@@ -18,7 +19,7 @@ export interface ServerStatisticsDependencies {
 export class ServerStatistics {
   readonly #deps: ServerStatisticsDependencies;
   readonly #statistics: StatementStatistics;
-  readonly #tables = new WeakMap<Lifetime, StatementTable>();
+  readonly #tables = new AttachedMap<Lifetime, StatementTable>();
 
   constructor(deps: ServerStatisticsDependencies) {
     this.#deps = deps;

@@ -1,3 +1,4 @@
+import { AttachedMap } from '../base/attached-map.ts';
 import type { Index } from '../base/ids.ts';
 import type { Lifetime } from '../base/lifetime.ts';
 import type { StatementSums } from '../gateway/statements/statement-observer.ts';
@@ -28,7 +29,7 @@ interface OpenAccount extends Account {
 export class UnsentUsage {
   readonly #machine: Pick<SqlStateMachine, 'appliedIndex' | 'replicas'>;
   readonly #onQueued: () => void;
-  readonly #accounts = new WeakMap<Lifetime, OpenAccount>();
+  readonly #accounts = new AttachedMap<Lifetime, OpenAccount>();
   /** The accounts that wait for the next round, by group. */
   readonly #queued = new Map<number, OpenAccount[]>();
   /** The groups of the current round. */

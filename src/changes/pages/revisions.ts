@@ -1,5 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import { crc32 } from 'node:zlib';
+import { AttachedMap } from '../../base/attached-map.ts';
 import type { EntryName } from '../../protocol/log.ts';
 import type { Commit, CommitSubscriber } from '../../replica/commit-stream.ts';
 import type { Versions } from '../../replica/snapshot-marks.ts';
@@ -42,7 +43,7 @@ export class Revisions implements CommitSubscriber {
   readonly #machine: Pick<SqlStateMachine, 'newestEntry'>;
   readonly #countVoters: () => number;
   readonly #processId = randomUUID();
-  #marks = new WeakMap<Database, Mark[]>();
+  readonly #marks = new AttachedMap<Database, Mark[]>();
   /** The versions in the last snapshot that was restored, which are older than all marks. */
   #restored = { index: 0, versions: new Map() as Versions };
   /** The last entry of each term that has ended. */
@@ -83,7 +84,7 @@ export class Revisions implements CommitSubscriber {
   }
 
   replaced({ index }: EntryName, versions: Versions): void {
-    this.#marks = new WeakMap();
+    for (const database of versions.keys()) this.#marks.get(database)?.splice(0);
     this.#restored = { index, versions };
   }
 

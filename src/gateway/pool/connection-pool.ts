@@ -1,4 +1,5 @@
 import { LRUCache } from 'lru-cache';
+import { AttachedMap } from '../../base/attached-map.ts';
 import type { Lifetime } from '../../base/lifetime.ts';
 import { Fork } from '../../replica/fork.ts';
 import type { Replica } from '../../replica/replica.ts';
@@ -72,7 +73,7 @@ export class ConnectionPool {
   /** The total size of the connections that were displaced below the pool's limit. */
   #displacedBytes = 0;
   /** That total at the time when a database's connection was displaced. */
-  readonly #displacedAt = new WeakMap<Lifetime, number>();
+  readonly #displacedAt = new AttachedMap<Lifetime, number>();
 
   constructor(deps: PoolDependencies) {
     this.#deps = deps;

@@ -1,4 +1,5 @@
 import type { SessionBug } from '../../base/assert.ts';
+import { AttachedMap } from '../../base/attached-map.ts';
 import type { Clock } from '../../base/clock.ts';
 import type { DqliteError } from '../../base/errors.ts';
 import type { ServerId } from '../../base/ids.ts';
@@ -150,7 +151,7 @@ export class Shared {
   readonly times = new RequestTimes();
   readonly #databases = new WeakMap<Replica, SharedDatabase>();
   readonly #databaseDeps: SharedDatabaseDependencies;
-  readonly #counters = new WeakMap<Lifetime, DatabaseCounters>();
+  readonly #counters = new AttachedMap<Lifetime, DatabaseCounters>();
 
   constructor(deps: SharedDependencies) {
     const { clock, consensus, limits } = deps;

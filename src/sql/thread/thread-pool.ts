@@ -1,3 +1,4 @@
+import { AttachedMap } from '../../base/attached-map.ts';
 import type { Clock, Timer } from '../../base/clock.ts';
 import type { ErrorName } from '../../base/errors.ts';
 import type { Spill } from '../../vfs/backing/transaction-source.ts';
@@ -125,7 +126,7 @@ export class ThreadPool implements SqlThreads {
   readonly #endedSessions = new WeakSet<object>();
   /** The sessions that have yet to learn that their C extensions' state was lost with a thread. */
   readonly #resetSessions = new WeakSet<object>();
-  readonly #numbers = new WeakMap<Database, number>();
+  readonly #numbers = new AttachedMap<Database, number>();
   /**
    * The retired threads that have yet to exit. They are terminated one at a time, starting with the
    * first.

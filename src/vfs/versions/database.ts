@@ -1,4 +1,5 @@
 import { assert } from '../../base/assert.ts';
+import type { Attachment } from '../../base/attached-map.ts';
 import { copyBytes } from '../../base/copy-bytes.ts';
 import type { Annotation } from '../../protocol/annotation.ts';
 import { pageBytes } from '../../protocol/commands.ts';
@@ -53,6 +54,7 @@ export class Database implements PagedDatabase {
   maxPages: number | undefined;
   /** Called once, when no version is pinned any more. */
   onUnpinned: (() => void) | undefined;
+  attachments: Attachment | undefined;
   /**
    * Tracks the pinned versions, and the pages and page map nodes that only they still need. Both
    * kinds of object share one number space: a page is stored as its slot number, and a node as its

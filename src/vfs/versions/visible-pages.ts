@@ -2,6 +2,7 @@
 // pages still contain. Replication, checkpoints and the integrity check use the stored pages instead.
 
 import { assert } from '../../base/assert.ts';
+import { AttachedMap } from '../../base/attached-map.ts';
 import { copyBytes } from '../../base/copy-bytes.ts';
 import { pageBytes } from '../../protocol/commands.ts';
 import { unlessLost } from '../backing/page-source.ts';
@@ -88,7 +89,7 @@ function* leavesOf(freelist: Freelist, isWritten: (page: number) => boolean): Ge
 }
 
 /** The freelist of a committed version of each database. An idle database loses it to the collector. */
-const known = new WeakMap<Database, { version: number; freelist: WeakRef<Freelist> }>();
+const known = new AttachedMap<Database, { version: number; freelist: WeakRef<Freelist> }>();
 
 function freelistOf(database: PagedDatabase, version: Version): Freelist {
   // An SQL thread cannot tell which pages have changed.

@@ -1,3 +1,4 @@
+import { AttachedMap } from '../../../base/attached-map.ts';
 import type { Term } from '../../../base/ids.ts';
 import { ledgerDatabase } from '../../../protocol/internal-files.ts';
 import type { CommitId, CommitOutcome } from '../../../protocol/page-access.ts';
@@ -41,7 +42,10 @@ export class CommitLedger {
   readonly #deps: CommitLedgerDependencies;
   readonly #newestSerials = new WeakMap<Version, number>();
   /** The newest record of each database, and the term in which this server appended it. */
-  readonly #series = new WeakMap<Database, LedgerRecord & { readonly term: Term | undefined }>();
+  readonly #series = new AttachedMap<
+    Database,
+    LedgerRecord & { readonly term: Term | undefined }
+  >();
 
   readonly #read: ReadPage = (page) => {
     const database = this.#database();
