@@ -11,6 +11,8 @@ export const violationPattern = /^(NULL|NUMERIC|TEXT|non-[A-Z]+) value in /;
 const listTables = "SELECT name, sql FROM sqlite_schema WHERE type = 'table' AND rootpage > 0";
 const listUniqueKeys = `SELECT l.name AS "index", cid, coll FROM pragma_index_list(?1) l,
   pragma_index_xinfo(l.name) WHERE "unique" AND key`;
+/** The characters that a terminal does not get as they are, such as the CR of Windows' line ends. */
+const unprintable = /[^\P{Cc}\n\t]/gu;
 
 type Column = ReturnType<typeof columnsOf>[number];
 
@@ -90,12 +92,15 @@ function repairOf(table: string, text: TableText, columns: readonly Column[]): s
   // ALTER COLUMN checks the foreign keys of its column, which other rows may have violated before.
   const isKey = (one: Column): boolean => /PRIMARY|UNIQUE|REFERENCES/i.test(definitionOf(one));
   const stored = [...columns.filter(isViolated), ...columns].filter(({ isStored }) => isStored);
-  const column = stored.find((one) => !isKey(one)) ?? (stored[0] as Column);
+  const printable = stored.filter((one) => definitionOf(one).search(unprintable) < 0);
+  const column = (printable.find((one) => !isKey(one)) ?? printable[0] ?? stored[0]) as Column;
   // Restating any one column makes the server convert every row and rebuild the table's indexes.
   const alter = `ALTER TABLE ${quotedName(table)} ALTER COLUMN ${column.quoted} TO ${definitionOf(column)}`;
   if (columns.every((one) => one === column || !one.hasNulls)) return [alter];
   // It also checks the other columns, so their NOT NULLs have to go first.
-  const edit = `UPDATE sqlite_schema SET sql = ${quotedText(relaxed.sql)} WHERE sha256(sql) = x'${hash('sha256', text.sql)}'`;
+  const spelled = (character: string): string => `' || char(${character.charCodeAt(0)}) || '`;
+  const sql = quotedText(relaxed.sql).replace(unprintable, spelled);
+  const edit = `UPDATE sqlite_schema SET sql = ${sql} WHERE sha256(sql) = x'${hash('sha256', text.sql)}'`;
   return ['PRAGMA writable_schema=ON', edit, 'PRAGMA writable_schema=RESET', alter];
 }
 

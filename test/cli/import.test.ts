@@ -272,8 +272,8 @@ t.test('a repair fires no trigger, and changes no value or row', async (t) => {
       CREATE TRIGGER counts AFTER UPDATE ON people BEGIN UPDATE people SET kept = kept + 1; END;
       INSERT INTO people VALUES ('${zip}', NULL, 'a', 0), ('1', NULL, NULL, 0)`,
     );
-    redefine(file(name), 'text /* z */', 'numeric');
-    redefine(file(name), '/* n */', 'NOT NULL DEFAULT "email"');
+    redefine(file(name), 'text /* z */', '\r\n numeric');
+    redefine(file(name), '/* n */', 'NOT NULL\r\n DEFAULT "email"');
     return (await load(name, file(name))).err;
   };
   const repair = repairIn(await imported('exact', '10115'));
