@@ -7,10 +7,11 @@ t.test('maps that share keys keep their values apart', async (t) => {
   const [key, other] = [new Lifetime(), new Lifetime()];
   maps[0].set(key, 'old');
   maps[1].set(key, 'second');
+  const newest = key.attachments;
   maps[0].set(key, 'first');
   maps[2].set(other, 'third');
   const valuesOf = (one: Lifetime) => maps.map((map) => map.get(one));
   t.strictSame(valuesOf(key), ['first', 'second', undefined]);
   t.strictSame(valuesOf(other), [undefined, undefined, 'third']);
-  t.equal(key.attachments?.next?.next, undefined, 'a value that was replaced takes no room');
+  t.equal(key.attachments, newest, 'a value that was replaced takes no room');
 });

@@ -4,6 +4,7 @@ import { PageStore } from '../../src/vfs/page-store.ts';
 import { Cut } from '../../src/vfs/versions/cut.ts';
 import type { Database } from '../../src/vfs/versions/database.ts';
 import { headerPage } from '../replica/state-support.ts';
+import { VirtualClock } from '../suites/sim/virtual-clock.ts';
 
 const limits = { maxDatabases: 9, maxSpeculativeTransactions: 9, maxSpeculativePages: 9 };
 
@@ -21,7 +22,7 @@ function markIn(cut: Cut, database: Database): number {
 
 t.test('a cut keeps its versions, and pins only those of the databases that move on', (t) => {
   const store = new PageStore();
-  const catalog = new Catalog({ store, limits });
+  const catalog = new Catalog({ clock: new VirtualClock(), store, limits });
   const add = (name: string) => write(catalog.obtain(name, true).database, 1);
   const databases = ['idle', 'written', 'dropped', 'replaced'].map(add);
   const [idle, written, dropped] = databases;
