@@ -1,4 +1,4 @@
-/** One map's value for an object, in a list with those of other maps. */
+/** A node of the linked list in which a key holds its values, one for each `AttachedMap`. */
 export interface Attachment {
   readonly map: object;
   value: unknown;

@@ -97,7 +97,7 @@ function repairOf(table: string, text: TableText, columns: readonly Column[]): s
   // Restating any one column makes the server convert every row and rebuild the table's indexes.
   const alter = `ALTER TABLE ${quotedName(table)} ALTER COLUMN ${column.quoted} TO ${definitionOf(column)}`;
   if (columns.every((one) => one === column || !one.hasNulls)) return [alter];
-  // It also checks the other columns, so their NOT NULLs have to go first.
+  // ALTER COLUMN enforces NOT NULL in the other columns too, so those constraints have to go first.
   const spelled = (character: string): string => `' || char(${character.charCodeAt(0)}) || '`;
   const sql = quotedText(relaxed.sql).replace(unprintable, spelled);
   const edit = `UPDATE sqlite_schema SET sql = ${sql} WHERE sha256(sql) = x'${hash('sha256', text.sql)}'`;
