@@ -18,7 +18,8 @@ type Column = ReturnType<typeof columnsOf>[number];
 
 /**
  * Returns one repair for the whole file, which makes the definitions and the rows agree without
- * changing how any value reads. If a table has no such repair, returns a warning about its rows.
+ * changing how any value reads, except in generated columns. If a table has no such repair, returns
+ * a warning about its rows.
  */
 export function describeViolations(database: Database, findings: ReadonlySet<string>): Violation[] {
   if (findings.size === 0) return [];
