@@ -1,4 +1,6 @@
-import { quotedName } from '../base/sql-names.ts';
+import { affinityAt, lossTest } from '../base/affinity.ts';
+import { quotedName, quotedText } from '../base/sql-names.ts';
+import type { TableText } from '../base/table-text.ts';
 import type { CoreConnection } from '../sql/engines/core.ts';
 import { runOwn, sqlError } from '../sql/own-sql.ts';
 import { rowidNameOf } from '../sql/table-rowid.ts';
@@ -30,6 +32,33 @@ export function rewriteRows(
   runOwn(connection, `DROP TABLE ${holding}`);
   restoreSequence();
   restoreTriggers();
+}
+
+/**
+ * A file from libSQL can hold `'007'` in an INTEGER column. The rebuild would turn it into 7, which
+ * is only right if the statement changes that column's type.
+ * @throws DqliteError
+ */
+export function refuseUnrequestedLoss(
+  connection: CoreConnection,
+  table: string,
+  before: TableText,
+  after: TableText,
+): void {
+  const stored = "SELECT cid, name FROM pragma_table_xinfo(?, 'main') WHERE NOT hidden";
+  const cases = runOwn(connection, stored, table).flatMap(([cid, name]) => {
+    const [affinity, quoted] = [affinityAt(before, Number(cid)), quotedName(String(name))];
+    if (affinity !== affinityAt(after, Number(cid))) return [];
+    const what = `quote(${quoted}) || ' in ' || ${quotedText(String(name))}`;
+    return lossTest({ affinity, quoted }).map((test) => `WHEN ${test} THEN ${what}`);
+  });
+  if (cases.length === 0) return;
+  const losses = `SELECT CASE ${cases.join(' ')} END AS loss FROM main.${quotedName(table)} NOT INDEXED`;
+  const loss = runOwn(connection, `SELECT loss FROM (${losses}) WHERE loss NOTNULL LIMIT 1`)[0];
+  if (loss === undefined) return;
+  throw sqlError(
+    `ALTER COLUMN would turn the text ${loss[0]} into a number that reads differently: make that column TEXT, or update such rows first`,
+  );
 }
 
 /**

@@ -9,7 +9,7 @@ import { atomically, runOwn, sqlError } from '../sql/own-sql.ts';
 import type { CommitCheck } from '../sql/rebuild/schema-log.ts';
 import { isFailedConstraint } from '../sql/sqlite-failures.ts';
 import { checkForeignKeys } from './alter-column-foreign-keys.ts';
-import { rewriteRows } from './alter-column-rows.ts';
+import { refuseUnrequestedLoss, rewriteRows } from './alter-column-rows.ts';
 import type { ColumnChange } from './alter-column-syntax.ts';
 import { resizeVectorIndexes } from './vector-index.ts';
 
@@ -43,6 +43,7 @@ export function alterColumn(connection: CoreConnection, change: ColumnChange): v
     atomically(connection, () => {
       const { table, create } = tableOf(connection, change);
       const changed = changedSchema(connection, table, create, change);
+      refuseUnrequestedLoss(connection, table, new TableText(create), new TableText(changed));
       rewriteRows(connection, table, () => {
         replaceSchema(connection, table, changed, change);
         resizeVectorIndexes(connection, table, change.column);

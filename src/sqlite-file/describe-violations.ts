@@ -1,8 +1,8 @@
 import { hash } from 'node:crypto';
 import type { Database } from '@sqlite.org/sqlite-wasm';
+import { affinityAt, isNumeric, lossTest, readsDifferently } from '../base/affinity.ts';
 import { quotedName, quotedText } from '../base/sql-names.ts';
-import { declaredColumn, TableText } from '../base/table-text.ts';
-import { affinityOf } from '../changes/diff/affinity.ts';
+import { TableText } from '../base/table-text.ts';
 import type { Violation } from './violation.ts';
 
 /** A finding of the integrity check about a value that violates its column's type or NOT NULL. */
@@ -13,6 +13,8 @@ const listUniqueKeys = `SELECT l.name AS "index", cid, coll FROM pragma_index_li
   pragma_index_xinfo(l.name) WHERE "unique" AND key`;
 /** The characters that a terminal does not get as they are, such as the CR of Windows' line ends. */
 const unprintable = /[^\P{Cc}\n\t]/gu;
+/** Outside a trigger, a constraint is the only way for SQL to fail with a message of its own. */
+const createGuard = `CREATE TEMP TABLE repair (stale CONSTRAINT "a table has changed since this repair was printed" CHECK (0))`;
 
 type Column = ReturnType<typeof columnsOf>[number];
 
@@ -31,7 +33,7 @@ export function describeViolations(database: Database, findings: ReadonlySet<str
   const obstacles = tables.flatMap(({ columns, table, text }) => {
     const misfits = columns.filter(({ hasMisfits, isStored }) => hasMisfits && isStored);
     const reasons = {
-      'do not convert exactly. An UPDATE or ALTER COLUMN would convert them, so first restore the old type':
+      'do not convert exactly. An UPDATE would convert them, so first restore the old type':
         misfits.flatMap(text.isStrict ? misfitTest : lossTest),
       "would become equal in a unique index, like 7 and '7', so first change or delete one of each pair":
         collisionTests(database, table, columns),
@@ -49,7 +51,8 @@ export function describeViolations(database: Database, findings: ReadonlySet<str
   const allowing = all.some(({ hasNulls }) => hasNulls) ? ', which also drops those NOT NULLs' : '';
   const warning = `${warningOf(all)}, so first run this SQL on the imported database${allowing}`;
   const statements = tables.flatMap(({ columns, table, text }) => repairOf(table, text, columns));
-  return [{ warning, sql: `BEGIN IMMEDIATE; ${statements.join('; ')}; COMMIT;`, isRepair: true }];
+  const sql = `BEGIN IMMEDIATE; ${createGuard}; ${statements.join('; ')}; DROP TABLE temp.repair; COMMIT;`;
+  return [{ warning, sql, isRepair: true }];
 }
 
 const isViolated = ({ hasMisfits, hasNulls }: Column): boolean => hasMisfits || hasNulls;
@@ -67,12 +70,11 @@ function columnsOf(database: Database, table: string, text: TableText, found: Re
     const label = `${table}.${row.name}`;
     const own = [...found].filter((one) => one.replace(violationPattern, '') === label);
     const hasNulls = own.includes(`NULL value in ${label}`);
-    const isAny = text.isStrict && row.type === 'ANY';
     return {
       at,
       label,
       quoted: quotedName(String(row.name)),
-      affinity: isAny ? 'blob' : affinityOf(declaredColumn(text.columns[at]?.tokens ?? []).type),
+      affinity: affinityAt(text, at),
       isStored: row.hidden === 0,
       hasNulls,
       hasMisfits: own.length > +hasNulls,
@@ -97,13 +99,18 @@ function repairOf(table: string, text: TableText, columns: readonly Column[]): s
   const column = (printable.find((one) => !isKey(one)) ?? printable[0] ?? stored[0]) as Column;
   // Restating any one column makes the server convert every row and rebuild the table's indexes.
   const alter = `ALTER TABLE ${quotedName(table)} ALTER COLUMN ${column.quoted} TO ${definitionOf(column)}`;
-  if (columns.every((one) => one === column || !one.hasNulls)) return [alter];
+  // A later migration must not be undone, even if it has restored the very same NOT NULL.
+  const isUnrepaired = `${hasSql(text)} AND (SELECT * FROM pragma_quick_check(name)) <> 'ok'`;
+  const guard = `INSERT INTO temp.repair SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM sqlite_schema WHERE ${hasSql(relaxed)} OR ${isUnrepaired})`;
+  if (columns.every((one) => one === column || !one.hasNulls)) return [guard, alter];
   // ALTER COLUMN enforces NOT NULL in the other columns too, so those constraints have to go first.
   const spelled = (character: string): string => `' || char(${character.charCodeAt(0)}) || '`;
   const sql = quotedText(relaxed.sql).replace(unprintable, spelled);
-  const edit = `UPDATE sqlite_schema SET sql = ${sql} WHERE sha256(sql) = x'${hash('sha256', text.sql)}'`;
-  return ['PRAGMA writable_schema=ON', edit, 'PRAGMA writable_schema=RESET', alter];
+  const edit = `UPDATE sqlite_schema SET sql = ${sql} WHERE ${hasSql(text)}`;
+  return [guard, 'PRAGMA writable_schema=ON', edit, 'PRAGMA writable_schema=RESET', alter];
 }
+
+const hasSql = ({ sql }: TableText): string => `sha256(sql) = x'${hash('sha256', sql)}'`;
 
 /** Returns a table's SQL with NULL in place of NOT NULL, in the columns at the chosen positions. */
 function allowingNulls({ columns, sql }: TableText, isChosen: (at: number) => boolean): string {
@@ -114,22 +121,6 @@ function allowingNulls({ columns, sql }: TableText, isChosen: (at: number) => bo
       const isNotNull = word === 'NOT' && next?.word === 'NULL';
       return isNotNull ? text.slice(0, start) + text.slice(next.start) : text;
     }, sql);
-}
-
-/** True for a number, and for a text that a numeric column converts: other texts sort after numbers. */
-const isNumeric = (quoted: string): string => `+${quoted} <= CAST(9e999 AS real)`;
-
-const readsDifferently = ({ affinity, quoted }: Column): string =>
-  `CAST(${quoted} AS ${affinity}) || '' <> ${quoted} || ''`;
-
-/** Tests for a text that would become a number that reads differently. A number's text is exact. */
-function lossTest(column: Column): string[] {
-  const { affinity, quoted } = column;
-  if (affinity === 'text' || affinity === 'blob') return [];
-  // Unlike a CAST, a NUMERIC column also turns large reals into integers.
-  const isLargeReal = ` OR abs(${quoted}) > 1e15 AND ${quoted} LIKE '%.%'`;
-  const changes = readsDifferently(column) + (affinity === 'numeric' ? isLargeReal : '');
-  return [`typeof(${quoted}) = 'text' AND ${isNumeric(quoted)} AND (${changes})`];
 }
 
 /** STRICT refuses what it cannot convert, and never converts to or from a blob. */

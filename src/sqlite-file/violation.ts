@@ -1,8 +1,7 @@
 import { shellWord } from '../base/shell-word.ts';
 
 /**
- * A warning about rows that violate a type or NOT NULL, with SQL that repairs or lists them. The SQL
- * is safe only on the examined file's database, whose values have been checked.
+ * A warning about rows that violate a type or NOT NULL, with SQL that repairs or lists them.
  */
 export interface Violation {
   readonly warning: string;

@@ -283,6 +283,41 @@ t.test('a repair fires no trigger, and changes no value or row', async (t) => {
     t.match(await imported(`zip ${zip}`, zip), /has no repair.*\n {2}SELECT .*\n$/, zip);
 });
 
+t.test('a repair undoes no later migration', async (t) => {
+  const path = file('migrated');
+  sqlite(
+    path,
+    'CREATE TABLE t (a text /* n */, b text /* n */); INSERT INTO t VALUES (NULL, NULL)',
+  );
+  redefine(path, '/* n */', 'NOT NULL');
+  const repair = repairIn((await load('migrated', path)).err);
+  t.match(await sql('migrated', repair), { code: 0 });
+  const alter = (name: string) => `ALTER TABLE t ALTER COLUMN ${name} TO ${name} text NOT NULL`;
+  // The second migration restores the very SQL that the import examined.
+  for (const migration of [`UPDATE t SET a = 'a', b = 'b'; ${alter('a')}`, alter('b')]) {
+    t.match(await sql('migrated', migration), { code: 0 });
+    const migrated = await contentOf('migrated');
+    t.match(await sql('migrated', repair), { code: 1, err: /a table has changed since/ });
+    t.equal(await contentOf('migrated'), migrated);
+  }
+});
+
+t.test('ALTER COLUMN changes how a value reads only if it changes its type', async (t) => {
+  const imported = async (name: string, zip: string): Promise<string> => {
+    sqlite(file(name), `CREATE TABLE t (zip text, n); INSERT INTO t VALUES ('${zip}', 1)`);
+    redefine(file(name), 'text', 'integer');
+    return (await load(name, file(name))).err;
+  };
+  const staleRepair = repairIn(await imported('rehearsed', '10115'));
+  await imported('final', '01067');
+  for (const script of [staleRepair, 'ALTER TABLE t ALTER COLUMN n TO n text'])
+    t.match(await sql('final', script), { code: 1, err: /the text '01067' in zip into a number/ });
+  const retyped = (type: string) =>
+    sql('final', `ALTER TABLE t ALTER COLUMN zip TO zip ${type}; SELECT quote(zip) FROM t`);
+  t.match(await retyped('text'), { code: 0, out: /^'01067'$/m });
+  t.match(await retyped('integer'), { code: 0, out: /^1067$/m });
+});
+
 t.test('pages that change on their way replace nothing', async (t) => {
   const proxy = await FaultyProxy.before(t, [daemon.address]);
   proxy.arm({ afterBytes: 100_000, flips: true });

@@ -1,3 +1,4 @@
+import { affinityOf } from '../../base/affinity.ts';
 import { foldedName, quotedName } from '../../base/sql-names.ts';
 import { type Token, tokensAfter } from '../../base/sql-tokens.ts';
 import {
@@ -7,7 +8,6 @@ import {
   type Reference,
   TableText,
 } from '../../base/table-text.ts';
-import { affinityOf } from './affinity.ts';
 import type { SchemaEntry } from './schema.ts';
 
 /*

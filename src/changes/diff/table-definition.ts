@@ -1,7 +1,7 @@
+import { type Affinity, affinityOf } from '../../base/affinity.ts';
 import { foldedName } from '../../base/sql-names.ts';
 import { itemsOf, type Token, tokensAfter } from '../../base/sql-tokens.ts';
 import { type DeclaredColumn, declaredColumn, TableText } from '../../base/table-text.ts';
-import { type Affinity, affinityOf } from './affinity.ts';
 import { type SqlValue, textValue } from './change.ts';
 import { DamagedDatabaseError } from './pages.ts';
 import { type FieldOrder, valuesOf } from './record.ts';
