@@ -285,22 +285,3 @@ t.test('large rows reach the main thread without being copied', (t) => {
   }
   t.end();
 });
-
-t.test('brief statements share as many threads as there are CPUs, until one takes longer', (t) => {
-  const bench = new Bench(8, { processors: 2 });
-  for (const client of ['a', 'b', 'c']) bench.run(client);
-  bench.startAll();
-  t.equal(bench.busy.length, 3, 'unknown statements get a thread each');
-  for (const thread of bench.busy) thread.finish();
-  for (const client of ['a', 'b', 'c']) bench.run(client);
-  t.same(bench.clients, { a: 1, b: 1 });
-  bench.busy[0].finish();
-  t.same(bench.clients, { b: 1, c: 1 });
-  bench.run('a');
-  bench.run('unknown');
-  t.same(bench.clients, { b: 1, c: 1, unknown: 1 });
-  bench.startAll();
-  while (bench.clock.runNext(bench.clock.now() + 10) && bench.busy.length < 4);
-  t.same(bench.clients, { a: 1, b: 1, c: 1, unknown: 1 });
-  t.end();
-});

@@ -6,9 +6,6 @@ import { LRUCache } from 'lru-cache';
  */
 const shortMs = 1000;
 
-/** A statement that ran for less than this is *brief*: its trip costs more than it does. */
-const briefMs = 0.5;
-
 /**
  * A write that ran longer than this on an SQL thread goes straight to an SQL thread next time,
  * without being tried on the main thread.
@@ -33,10 +30,6 @@ export class Durations {
 
   get wasShort(): boolean {
     return this.totalMs < shortMs;
-  }
-
-  get wasBrief(): boolean {
-    return this.wasShort && this.runMs < briefMs;
   }
 }
 

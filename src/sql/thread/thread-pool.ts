@@ -92,13 +92,6 @@ const maxKeptSlabs = 32;
 const memoryRetryMs = 100;
 
 /**
- * Brief statements wait for each other once they occupy every CPU, because a few threads with warm
- * caches and optimized code need much less time than many. One that turns out to take longer than
- * this no longer counts.
- */
-const briefWaitMs = 5;
-
-/**
  * The pool of SQL threads. Each thread runs one job at a time, in that job's `Lane`. An explicit
  * transaction stays on its thread until it ends. If there can be no further thread, that one serves
  * other lanes between the transaction's statements.
@@ -142,7 +135,6 @@ export class ThreadPool implements SqlThreads {
   readonly #servedSessions = new WeakSet<object>();
   /** The timer for retrying to start a thread after there was not enough memory. */
   #retry: Timer | undefined;
-  #briefRetry: Timer | undefined;
   #newestIsNext = true;
   #lastDatabase = 0;
   #lastId = 0;
@@ -222,7 +214,6 @@ export class ThreadPool implements SqlThreads {
 
   close(): void {
     this.#retry?.cancel();
-    this.#briefRetry?.cancel();
     this.#slices.close();
     for (const thread of [...this.#threads, ...this.#retired]) {
       // Cancel the idle timer, which would otherwise keep the process alive.
@@ -260,14 +251,11 @@ export class ThreadPool implements SqlThreads {
       // statement that may be short: one that was short last time, or the one just submitted. The
       // other queued statements wait for the new thread.
       const isKept = thread === free.at(-1) && this.#starting !== undefined;
-      const delaysBrief = this.#delaysBrief();
       const job = this.#takeNext((one) => {
         const home = this.#lanes.get(one.owner)?.thread;
         const fits =
           home === undefined
-            ? (!isKept || one.isShort || one === arrived) &&
-              !(delaysBrief && one.history.wasBrief && !one.statement.holdsLock) &&
-              mayOpenLane(this.#view, thread, one)
+            ? (!isKept || one.isShort || one === arrived) && mayOpenLane(this.#view, thread, one)
             : home === thread;
         return fits && !this.#isDelayed(one);
       });
@@ -283,22 +271,6 @@ export class ThreadPool implements SqlThreads {
       return true;
     }
     return false;
-  }
-
-  /** See `briefWaitMs`. */
-  #delaysBrief(): boolean {
-    const { clock, processors = Number.POSITIVE_INFINITY } = this.#deps;
-    if (this.#threads.size <= processors) return false;
-    const since = clock.now() - briefWaitMs;
-    let count = 0;
-    for (const { job } of this.#threads)
-      if (job?.running && job.history.wasBrief && (job.beganAt ?? 0) > since) count++;
-    if (count < processors) return false;
-    this.#briefRetry ??= clock.after(briefWaitMs, () => {
-      this.#briefRetry = undefined;
-      this.#dispatch();
-    });
-    return true;
   }
 
   #takeNext(fits: (job: ThreadJob) => boolean): ThreadJob | undefined {
