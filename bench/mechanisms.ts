@@ -7,7 +7,7 @@ import { TestAuthority } from '../test/support/certificates.ts';
 import { spreadOf } from './lib/comparison/report.ts';
 import { number, table } from './lib/comparison/table.ts';
 import { surroundingsFor } from './lib/machine/surroundings.ts';
-import { extensionFor, mechanisms } from './lib/mechanisms/list.ts';
+import { mechanisms } from './lib/mechanisms/list.ts';
 import { buildVariant } from './lib/mechanisms/variant.ts';
 import { hardwareKinds } from './lib/shop/hardware.ts';
 import { pairedRatio } from './lib/shop/report.ts';
@@ -118,7 +118,7 @@ async function startCluster(variant: string, conditions: string): Promise<ThreeS
   closers.push(() => surroundings.close());
   const checkout = join(base, variant === 'control' ? 'unchanged' : variant);
   const certificates = conditions === 'tls' ? dirname(files.cert) : undefined;
-  const kind = ourKind({ checkout, certificates, extension: extensionFor(names.flatMap(loadsOf)) });
+  const kind = ourKind({ checkout, certificates });
   const cluster = await ThreeServers.start(kind, surroundings);
   closers.push(() => cluster.stop());
   clusters.set(variant, cluster);

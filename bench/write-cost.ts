@@ -1,31 +1,14 @@
 /** Measures the CPU time of an insert in several builds, in lockstep. See bench/README.md. */
-import { execFileSync } from 'node:child_process';
-import { copyFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { Command } from 'commander';
 import { spreadOf } from './lib/comparison/report.ts';
 import { number, table } from './lib/comparison/table.ts';
-import { cpuTimeUs, mainThreadCpuTimeUs } from './lib/machine/processes.ts';
-import { surroundingsFor } from './lib/machine/surroundings.ts';
-import { extensionFor, mechanisms } from './lib/mechanisms/list.ts';
-import { buildVariant } from './lib/mechanisms/variant.ts';
-import { shopFile, shopSize } from './lib/shop/database.ts';
-import { hardwareKinds } from './lib/shop/hardware.ts';
+import { InsertDatabase, usageOf } from './lib/shop/insert-database.ts';
 import { checkoutOf, ourKind } from './lib/systems/kinds.ts';
-import { ThreeServers } from './lib/systems/three-servers.ts';
-import { buildLoad, prepareTables, startBatchLoad } from './lib/traffic/load.ts';
-
-/** Unlike an order, a message has a foreign key and fires a trigger. See load/chat.go. */
-const chatTables = `CREATE TABLE rooms (id INTEGER PRIMARY KEY, name TEXT, latest INT);
-  CREATE TABLE messages (id INTEGER PRIMARY KEY AUTOINCREMENT, room INT NOT NULL REFERENCES rooms,
-    sent TEXT DEFAULT CURRENT_TIMESTAMP, body TEXT);
-  CREATE INDEX by_room ON messages (room);
-  INSERT INTO rooms SELECT value, 'room ' || value, NULL FROM generate_series(1, 2000);
-  INSERT INTO messages (room, body)
-    SELECT 1 + abs(random() % 2000), hex(randomblob(100)) FROM generate_series(1, 50000);
-  CREATE TRIGGER posted AFTER INSERT ON messages
-    BEGIN UPDATE rooms SET latest = new.id WHERE id = new.room; END;`;
+import type { ThreeServers } from './lib/systems/three-servers.ts';
+import { buildLoad } from './lib/traffic/load.ts';
 
 /** Followers apply entries up to 100 ms late. */
 const settleMs = 120;
@@ -39,7 +22,7 @@ type Sample = Record<keyof typeof figures, number>;
 const root = join(import.meta.dirname, '..');
 const allCells = ['shop', 'chat'].flatMap((name) => [64, 8, 1].map((n) => `${name}-insert@${n}`));
 const program = new Command('node --import=tsx bench/write-cost.ts')
-  .argument('<builds...>', 'commits, built checkouts, or optimizations to turn off')
+  .argument('<builds...>', 'commits or built checkouts')
   .option('--cells <cells...>', 'workloads of the load generator, with their clients', allCells)
   .option('--batches <n>', 'the number of batches in each cell', Number, 40)
   .option(
@@ -54,8 +37,6 @@ const program = new Command('node --import=tsx bench/write-cost.ts')
 const { batches, cells, orders, profile, warmUpBatches } = program.opts<
   { cells: string[]; profile?: string } & Record<'batches' | 'orders' | 'warmUpBatches', number>
 >();
-const size = shopSize(orders, Math.floor(orders / 10));
-const environment = { LOAD_ORDERS: String(size.orders), LOAD_CUSTOMERS: String(size.customers) };
 const names = ['this', ...program.args, 'control'];
 
 buildLoad();
@@ -64,15 +45,12 @@ await setUpOrExit();
 const results = join(root, 'bench/results');
 mkdirSync(results, { recursive: true });
 const base = mkdtempSync(join(results, 'write-cost-'));
+const database = new InsertDatabase(base, orders);
 const clusters: ThreeServers[] = [];
 try {
-  const file = join(base, 'bench.db');
-  copyFileSync(shopFile(results, size), file);
-  execFileSync('sqlite3', [file, chatTables]);
-  const checkouts = [root];
-  for (const name of program.args) checkouts.push(await build(name));
-  for (const checkout of checkouts) await startCluster(checkout, file);
-  await startCluster(root, file, profile && resolve(profile));
+  for (const checkout of [root, ...program.args.map(checkoutOf)])
+    await database.serve(ourKind({ checkout }), clusters);
+  await database.serve(ourKind({ profile: profile && resolve(profile) }), clusters);
   const rows: string[][] = [];
   const warm = new Set<string>();
   for (const cell of cells) {
@@ -89,30 +67,6 @@ try {
   rmSync(base, { recursive: true, force: true });
 }
 
-async function build(name: string): Promise<string> {
-  const mechanism = mechanisms[name];
-  if (mechanism === undefined) return checkoutOf(name);
-  await buildVariant(join(base, name), mechanism.off);
-  return join(base, name);
-}
-
-async function startCluster(checkout: string, file: string, profile?: string): Promise<void> {
-  const kind = ourKind({ checkout, profile, extension: extensionFor(cells) });
-  const commandOf: typeof kind.commandOf = (place) => {
-    const command = kind.commandOf(place);
-    // Busy polling would count idle time as CPU time.
-    return { ...command, environment: { ...command.environment, DQLITED_BUSY_POLL: '0' } };
-  };
-  const surroundings = await surroundingsFor(hardwareKinds.loopback, base);
-  const cluster = await ThreeServers.start({ ...kind, commandOf }, surroundings);
-  clusters.push(cluster);
-  const args = ['import', '--servers', cluster.addresses.join(), 'bench', file];
-  execFileSync(join(checkout, 'bin/dqlited'), [...args, '--yes', '--skip-check'], {
-    stdio: 'pipe',
-  });
-  await prepareTables(cluster);
-}
-
 /**
  * Gives all clusters the same batches at the same time, so that they all feel each change in the
  * machine's speed. Returns a sample for each cluster.
@@ -120,9 +74,7 @@ async function startCluster(checkout: string, file: string, profile?: string): P
 async function measure(workload: string, connections: number, warmUp: number): Promise<Sample[]> {
   // Fewer clients need longer for an operation.
   const batchSize = Math.round(150 * Math.sqrt(connections));
-  const loads = clusters.map(({ addresses }) =>
-    startBatchLoad({ addresses, environment }, { workload, connections }),
-  );
+  const loads = clusters.map((cluster) => database.load(cluster, workload, connections));
   const runBatches = async (count: number) => {
     const reports = [];
     while (reports.length < count)
@@ -145,14 +97,6 @@ async function measure(workload: string, connections: number, warmUp: number): P
   } finally {
     for (const load of loads) load.close();
   }
-}
-
-async function usageOf(cluster: ThreeServers) {
-  const { addresses, servers } = cluster;
-  const leader = servers[addresses.indexOf(await cluster.leader())];
-  if (leader === undefined) throw new Error('the leader is not one of the servers');
-  const all = servers.reduce((sum, { processId }) => sum + cpuTimeUs(processId), 0);
-  return { all, leader, main: mainThreadCpuTimeUs(leader.processId) };
 }
 
 /** Returns a row for each figure: this checkout's value, and its ratio to each other build. */

@@ -30,8 +30,6 @@ const (
 	updateRow = "UPDATE data SET text = ? WHERE id = ?"
 	readRow   = "SELECT text FROM data WHERE id = ?"
 	readRange = "SELECT id, text FROM data WHERE id >= ? ORDER BY id LIMIT 1000"
-	// The servers need bench/lib/mechanisms/extension.mjs.
-	readCalling = "SELECT lowercase(text) FROM data WHERE id = ?"
 )
 
 var workloads = map[string]workload{
@@ -41,7 +39,6 @@ var workloads = map[string]workload{
 	"read":        {[]string{readRow}, func(s *session) error { return read(s, s.statements[0], 1, dataRows) }},
 	"literal":     {nil, readWithLiteral},
 	"reads":       {[]string{readRow}, readInTransaction},
-	"function":    {[]string{readCalling}, func(s *session) error { return read(s, s.statements[0], 1, dataRows) }},
 	"range":       {[]string{readRange}, func(s *session) error { return read(s, s.statements[0], rangeRows, dataRows-rangeRows) }},
 	"mix":         {[]string{readRow, updateRow}, mix},
 	"transfer":    {[]string{readBalance, changeBalance}, func(s *session) error { return transfer(s, dataRows) }},
@@ -90,9 +87,9 @@ func read(s *session, prepared statement, wanted int, from int64) error {
 	return err
 }
 
-// readWithLiteral puts the key into the SQL, so the server compiles nearly every query anew.
+// readWithLiteral puts the key into the SQL. The second number keeps the texts out of the statement cache.
 func readWithLiteral(s *session) error {
-	sql := strings.Replace(readRow, "?", fmt.Sprint(1+s.random.Int63n(dataRows)), 1)
+	sql := strings.Replace(readRow, "?", fmt.Sprint(1+s.random.Int63n(dataRows), " AND id <> -", s.random.Int63()), 1)
 	rows, err := s.connection.(driver.QueryerContext).QueryContext(s.ctx, sql, nil)
 	if err != nil {
 		return err

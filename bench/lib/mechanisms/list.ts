@@ -1,7 +1,5 @@
 /** The optimizations that add a second code path, and how to turn each of them off. */
 
-import { join } from 'node:path';
-
 /** Replaces text that occurs exactly once in a source file. */
 export interface Patch {
   readonly file: string;
@@ -29,10 +27,6 @@ function inGroupCommit(from: string, to: string): Patch[] {
   return [{ file: 'src/replica/group-commit.ts', from, to }];
 }
 
-function inQuery(from: string, to: string): Patch[] {
-  return [{ file: 'src/gateway/requests/query.ts', from, to }];
-}
-
 const reads = ['read@64'];
 const writes = ['insert@64', 'mix@64', 'slow:insert@64'];
 const tlsReads = ['tls:read@64'];
@@ -47,33 +41,9 @@ export const mechanisms: Readonly<Record<string, Mechanism>> = {
     off: [{ file: 'src/runtime/process/v8-flags.ts', from: 'setFlagsFromString(flag);', to: '' }],
     loads: ['idle:read@64'],
   },
-  'shared-writes': {
-    off: [
-      { file: 'src/gateway/ports/limits.ts', from: 'Connection: 256', to: 'Connection: Infinity' },
-    ],
-    loads: ['insert@64', 'update@64'],
-  },
   'busy-poll': {
     off: [{ file: 'src/server/daemon-options.ts', from: 'busyPollMs = 0.1', to: 'busyPollMs = 0' }],
     loads: ['read@1'],
-  },
-  'shape-cache': {
-    off: [
-      { file: 'src/statistics/normalize/fingerprint.ts', from: 'shapes.find(sql) ?? ', to: '' },
-    ],
-    loads: ['literal@64'],
-  },
-  'brief-wait': {
-    off: [{ file: 'src/sql/thread/thread-pool.ts', from: 'this.#delaysBrief()', to: 'false' }],
-    loads: ['function@64'],
-  },
-  'read-at-once': {
-    off: inQuery('text === undefined ? undefined : open.', 'true ? undefined : open.'),
-    loads: reads,
-  },
-  'read-in-transaction': {
-    off: inQuery("state.kind === 'open' && state.place === 'main'", 'false'),
-    loads: ['reads@64'],
   },
   'batches-in-flight': { off: inGroupCommit('InFlight = 2', 'InFlight = Infinity'), loads: writes },
   'busy-hold': { off: inGroupCommit('Statements = 8', 'Statements = Infinity'), loads: writes },
@@ -84,8 +54,34 @@ export const mechanisms: Readonly<Record<string, Mechanism>> = {
   'commit-delay': { off: inGroupCommit('commitDelay.ms === 0', 'true'), loads: ['transaction@16'] },
 };
 
-/** Returns the extension that the servers need for these loads, if any. */
-export function extensionFor(loads: readonly string[]): string | undefined {
-  const callsFunction = loads.some((load) => load.startsWith('function@'));
-  return callsFunction ? join(import.meta.dirname, 'extension.mjs') : undefined;
+/** An optimization that a running server can do without. Its patch replaces one expression by another. */
+export interface FastPath extends Patch {
+  readonly loads: readonly string[];
 }
+
+export const fastPaths: Readonly<Record<string, FastPath>> = {
+  'shared-writes': {
+    file: 'src/gateway/pool/shared-connections.ts',
+    from: 'this.#writerFor(user)',
+    to: 'undefined',
+    loads: ['shop-insert@64', 'chat-insert@64', 'shop-insert@8'],
+  },
+  'read-at-once': {
+    file: 'src/gateway/requests/query.ts',
+    from: 'open.executor.readAtOnce(text, request.parameters)',
+    to: 'undefined',
+    loads: reads,
+  },
+  'read-in-transaction': {
+    file: 'src/gateway/requests/query.ts',
+    from: "state.place === 'main'",
+    to: 'false',
+    loads: ['reads@16'],
+  },
+  'shape-cache': {
+    file: 'src/statistics/normalize/fingerprint.ts',
+    from: 'shapes.find(sql)',
+    to: 'undefined',
+    loads: ['literal@64'],
+  },
+};
