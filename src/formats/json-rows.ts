@@ -17,13 +17,19 @@ export interface JsonLayout {
   readonly betweenRows: string;
   readonly betweenValues: string;
   readonly valueText: (value: Value) => Text;
-  /** What `valueText` puts around the digits of an integer, and around the characters of a text. */
+  /** What `valueText` puts around the digits of a number, and around the characters of a text. */
   readonly integer: Around;
+  readonly float: Around;
   readonly text: Around;
 }
 
 /** The part of a layout in which values are JSON's own numbers and strings. */
-export const bareValues = { valueText: jsonOf, integer: around('', ''), text: around('"', '"') };
+export const bareValues = {
+  valueText: jsonOf,
+  integer: around('', ''),
+  float: around('', ''),
+  text: around('"', '"'),
+};
 
 /** Formats the consecutive rows of one result. */
 export class JsonRows {

@@ -116,7 +116,7 @@ t.test('encoded rows give the same JSON as decoded ones', (t) => {
   const random = seededRandom(testSeed);
   const oneOf = (all) => all[random.int(0, all.length - 1)];
   const times = (count, make) => Array.from({ length: count }, make);
-  const characters = [...'ab"\\\n\x01\x7f\x85ü©’\u2028日😀§§'];
+  const characters = [...'ab"\\\n\r\t\b\x01\x7f\x85\x9f\xa0ü©’\u2028\u2029日😀§§'];
   const anyText = () => times(random.int(0, 9), () => oneOf(characters)).join('');
   const edge = () => oneOf([1n, -1n]) * 2n ** BigInt(random.int(0, 62)) + BigInt(random.int(-1, 1));
   const makers = [

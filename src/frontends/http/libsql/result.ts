@@ -21,6 +21,7 @@ export function columnsText({ columns }: Rows): Text {
 export const resultRows: JsonLayout = {
   valueText,
   integer: around('{"type":"integer","value":"', '"}'),
+  float: around('{"type":"float","value":', '}'),
   text: around('{"type":"text","value":"', '"}'),
   betweenRows: ',',
   betweenValues: ',',
