@@ -57,7 +57,7 @@ export function refuseUnrequestedLoss(
   const loss = runOwn(connection, `SELECT loss FROM (${losses}) WHERE loss NOTNULL LIMIT 1`)[0];
   if (loss === undefined) return;
   throw sqlError(
-    `ALTER COLUMN would turn the text ${loss[0]} into a number that reads differently: make that column TEXT, or update such rows first`,
+    `ALTER COLUMN would turn the text ${loss[0]} into a number that reads differently: make that column TEXT first, or copy the rows into a new table`,
   );
 }
 

@@ -54,10 +54,13 @@ export function alterColumn(connection: CoreConnection, change: ColumnChange): v
     if (check !== undefined) history.checks = [...history.checks, check];
   } catch (error) {
     if (!isFailedConstraint(error)) throw error;
-    throw DqliteError.fromSqlite(
-      error.wire,
-      `${error.message}: a row does not fit the new definition of the column, so change the rows first`,
-    );
+    // An UPDATE of rows that were never converted could change other values than those it names.
+    const findings = runOwn(connection, `PRAGMA main.quick_check(${quotedName(change.table)})`);
+    const advice =
+      findings[0]?.[0] === 'ok'
+        ? 'a row does not fit the new definition of the column, so change the rows first'
+        : 'the rows already violate the old definition, so run the repair that the import printed, or copy them into a new table';
+    throw DqliteError.fromSqlite(error.wire, `${error.message}: ${advice}`);
   } finally {
     if (!core.broken) {
       core.build.configure(pointer, option.foreignKeys, hasForeignKeys ? 1 : 0);

@@ -14,7 +14,7 @@ const listUniqueKeys = `SELECT l.name AS "index", cid, coll FROM pragma_index_li
 /** The characters that a terminal does not get as they are, such as the CR of Windows' line ends. */
 const unprintable = /[^\P{Cc}\n\t]/gu;
 /** Outside a trigger, a constraint is the only way for SQL to fail with a message of its own. */
-const createGuard = `CREATE TEMP TABLE repair (stale CONSTRAINT "a table has changed since this repair was printed" CHECK (0))`;
+const createGuard = `CREATE TEMP TABLE dqlited_repair (stale CONSTRAINT "this repair is out of date, or is for another database" CHECK (0))`;
 
 type Column = ReturnType<typeof columnsOf>[number];
 
@@ -33,7 +33,7 @@ export function describeViolations(database: Database, findings: ReadonlySet<str
   const obstacles = tables.flatMap(({ columns, table, text }) => {
     const misfits = columns.filter(({ hasMisfits, isStored }) => hasMisfits && isStored);
     const reasons = {
-      'do not convert exactly. An UPDATE would convert them, so first restore the old type':
+      'do not convert exactly. An UPDATE would convert them, so restore the old type with libSQL, or copy the rows into a new table':
         misfits.flatMap(text.isStrict ? misfitTest : lossTest),
       "would become equal in a unique index, like 7 and '7', so first change or delete one of each pair":
         collisionTests(database, table, columns),
@@ -51,7 +51,7 @@ export function describeViolations(database: Database, findings: ReadonlySet<str
   const allowing = all.some(({ hasNulls }) => hasNulls) ? ', which also drops those NOT NULLs' : '';
   const warning = `${warningOf(all)}, so first run this SQL on the imported database${allowing}`;
   const statements = tables.flatMap(({ columns, table, text }) => repairOf(table, text, columns));
-  const sql = `BEGIN IMMEDIATE; ${createGuard}; ${statements.join('; ')}; DROP TABLE temp.repair; COMMIT;`;
+  const sql = `BEGIN IMMEDIATE; ${createGuard}; ${statements.join('; ')}; DROP TABLE dqlited_repair; COMMIT;`;
   return [{ warning, sql, isRepair: true }];
 }
 
@@ -99,9 +99,12 @@ function repairOf(table: string, text: TableText, columns: readonly Column[]): s
   const column = (printable.find((one) => !isKey(one)) ?? printable[0] ?? stored[0]) as Column;
   // Restating any one column makes the server convert every row and rebuild the table's indexes.
   const alter = `ALTER TABLE ${quotedName(table)} ALTER COLUMN ${column.quoted} TO ${definitionOf(column)}`;
-  // A later migration must not be undone, even if it has restored the very same NOT NULL.
-  const isUnrepaired = `${hasSql(text)} AND (SELECT * FROM pragma_quick_check(name)) <> 'ok'`;
-  const guard = `INSERT INTO temp.repair SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM sqlite_schema WHERE ${hasSql(relaxed)} OR ${isUnrepaired})`;
+  // A NOT NULL that the rows satisfy by now must stay, even if the table's SQL is the same.
+  const nullsRemain = columns
+    .filter(({ hasNulls }) => hasNulls)
+    .map(({ quoted }) => `'null' IN (SELECT typeof(${quoted}) FROM ${quotedName(table)})`);
+  const isUnrepaired = [hasSql(text), ...nullsRemain].join(' AND ');
+  const guard = `INSERT INTO dqlited_repair SELECT 1 WHERE NOT EXISTS (SELECT 1 FROM sqlite_schema WHERE ${hasSql(relaxed)} OR ${isUnrepaired})`;
   if (columns.every((one) => one === column || !one.hasNulls)) return [guard, alter];
   // ALTER COLUMN enforces NOT NULL in the other columns too, so those constraints have to go first.
   const spelled = (character: string): string => `' || char(${character.charCodeAt(0)}) || '`;

@@ -297,9 +297,20 @@ t.test('a repair undoes no later migration', async (t) => {
   for (const migration of [`UPDATE t SET a = 'a', b = 'b'; ${alter('a')}`, alter('b')]) {
     t.match(await sql('migrated', migration), { code: 0 });
     const migrated = await contentOf('migrated');
-    t.match(await sql('migrated', repair), { code: 1, err: /a table has changed since/ });
+    t.match(await sql('migrated', repair), { code: 1, err: /this repair is out of date/ });
     t.equal(await contentOf('migrated'), migrated);
   }
+});
+
+t.test('a repair drops no NOT NULL that the rows satisfy by now', async (t) => {
+  const path = file('filled');
+  sqlite(path, 'CREATE TABLE t (a /* n */, b /* n */); INSERT INTO t VALUES (NULL, NULL)');
+  redefine(path, '/* n */', 'NOT NULL');
+  const repair = repairIn((await load('filled', path)).err);
+  t.match(await sql('filled', 'ALTER TABLE t ALTER COLUMN a TO a'), {
+    err: /t.b: the rows already violate the old definition, so run the repair/,
+  });
+  t.match(await sql('filled', `UPDATE t SET a = 1; ${repair}`), { err: /repair is out of date/ });
 });
 
 t.test('ALTER COLUMN changes how a value reads only if it changes its type', async (t) => {
