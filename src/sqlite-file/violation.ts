@@ -1,8 +1,6 @@
 import { shellWord } from '../base/shell-word.ts';
 
-/**
- * A warning about rows that violate a type or NOT NULL, with SQL that repairs or lists them.
- */
+/** A warning about rows that violate a type or NOT NULL, with SQL that repairs or lists them. */
 export interface Violation {
   readonly warning: string;
   readonly sql: string;
