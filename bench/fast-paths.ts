@@ -15,7 +15,7 @@ import { buildLoad } from './lib/traffic/load.ts';
 
 const warmUpRounds = 8;
 const turnUs = 200_000;
-/** A server ignores both of these signals, so they are free to work the switch. */
+/** A server ignores both of these signals, so the benchmark can use them. */
 const signals = { with: 'SIGURG', without: 'SIGWINCH', control: 'SIGURG' } as const;
 const listener: Patch = {
   file: 'src/runtime/process/v8-flags.ts',

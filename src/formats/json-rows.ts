@@ -17,7 +17,7 @@ export interface JsonLayout {
   readonly betweenRows: string;
   readonly betweenValues: string;
   readonly valueText: (value: Value) => Text;
-  /** What `valueText` puts around the digits of a number, and around the characters of a text. */
+  /** The bytes that `valueText` puts around the digits of a number, and around the characters of a text. */
   readonly integer: Around;
   readonly float: Around;
   readonly text: Around;

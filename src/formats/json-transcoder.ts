@@ -17,7 +17,7 @@ const escapeLetters = Uint8Array.from({ length: 256 }, (_, byte) => {
   return json[1] === '\\' ? json.charCodeAt(2) : 0;
 });
 
-/** One lookup settles the usual byte, which is printable ASCII. */
+/** Marks the ASCII bytes that need no escape, so that most bytes take a single lookup. */
 const isPlain = escapeLetters.map((letter, byte) => +(letter === 0 && byte < 0x7f));
 
 /** Like `json.row` for each row of a message, but faster. Unlike that, it does not run in a browser. */
@@ -83,7 +83,7 @@ function putInteger(from: Reader, ends: Around, start: number): number | undefin
   return putBytes(ends[1], put(digits, putBytes(ends[0], start)));
 }
 
-/** Consumes nothing and returns undefined for the other floats, which each layout spells its own way. */
+/** Consumes nothing and returns undefined for whole or infinite floats, whose form varies by layout. */
 function putFraction(from: Reader, ends: Around, start: number): number | undefined {
   const value = from.bytes.readDoubleLE(from.take(wordBytes));
   if (Number.isInteger(value) || !Number.isFinite(value)) return void from.untake(wordBytes);
