@@ -34,6 +34,7 @@ export function alterColumn(connection: CoreConnection, change: ColumnChange): v
   const counts = connection.counts();
   const inTransaction = !connection.autocommit;
   let check: CommitCheck | undefined;
+  let wasSound = true;
   const hasForeignKeys = connection.holds('PRAGMA foreign_keys');
   // Disable foreign keys and triggers. Changing the column deletes and reinserts the table's rows,
   // but they are logically unchanged, so that must not fire cascades or triggers.
@@ -43,7 +44,10 @@ export function alterColumn(connection: CoreConnection, change: ColumnChange): v
     atomically(connection, () => {
       const { table, create } = tableOf(connection, change);
       const changed = changedSchema(connection, table, create, change);
-      refuseUnrequestedLoss(connection, table, new TableText(create), new TableText(changed));
+      wasSound =
+        runOwn(connection, `PRAGMA main.quick_check(${quotedName(table)})`)[0]?.[0] === 'ok';
+      if (!wasSound)
+        refuseUnrequestedLoss(connection, table, new TableText(create), new TableText(changed));
       rewriteRows(connection, table, () => {
         replaceSchema(connection, table, changed, change);
         resizeVectorIndexes(connection, table, change.column);
@@ -55,11 +59,9 @@ export function alterColumn(connection: CoreConnection, change: ColumnChange): v
   } catch (error) {
     if (!isFailedConstraint(error)) throw error;
     // An UPDATE of rows that were never converted could change other values than those it names.
-    const findings = runOwn(connection, `PRAGMA main.quick_check(${quotedName(change.table)})`);
-    const advice =
-      findings[0]?.[0] === 'ok'
-        ? 'a row does not fit the new definition of the column, so change the rows first'
-        : 'the rows already violate the old definition, so run the repair that the import printed, or copy them into a new table';
+    const advice = wasSound
+      ? 'a row does not fit the new definition of the column, so change the rows first'
+      : 'the rows already violate the old definition, so run the repair that the import printed, or copy them into a new table';
     throw DqliteError.fromSqlite(error.wire, `${error.message}: ${advice}`);
   } finally {
     if (!core.broken) {
