@@ -10,6 +10,7 @@ import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
+import { isStopped } from '../../src/runtime/native/linux-system.ts';
 import type { Connection } from '../../src/wire/connection.ts';
 import { connectToLeader, ServerList } from '../../src/wire/leader.ts';
 import { builtDqlited } from '../support/built-program.ts';
@@ -185,6 +186,13 @@ t.test('a real-time signal shows in the exit code', async (t) => {
 t.test('a deadline ends all processes even if the whole process group is frozen', async (t) => {
   const script = `
     import { bootTimeMs, Supervisor } from '${new URL('../../src/run/supervisor.ts', import.meta.url)}';
+    // The signal may arrive as soon as the program has started.
+    process.once('SIGUSR2', () => {
+      supervisor.killAt(bootTimeMs() + 300);
+      process.kill(0, 'SIGSTOP');
+      // A command that comes too late must not cost us the supervisor's last messages.
+      supervisor.signal(15);
+    });
     const supervisor = new Supervisor({
       words: ['sh', '-c', ${JSON.stringify(`${family}; wait`)}],
       environment: { PATH: '/usr/bin:/bin', DQLITED_RUN: '${cwd}/socket\\n0\\n0\\n0' },
@@ -194,17 +202,15 @@ t.test('a deadline ends all processes even if the whole process group is frozen'
       maxFiles: 0,
       killAtMs: bootTimeMs() + 600_000,
     });
-    process.once('SIGUSR2', () => {
-      supervisor.killAt(bootTimeMs() + 300);
-      process.kill(0, 'SIGSTOP');
-      // A command that comes too late must not cost us the supervisor's last messages.
-      supervisor.signal(15);
-    });
     console.log(JSON.stringify(await supervisor.ended));`;
   const args = [`--import=${import.meta.resolve('tsx')}`, '--input-type=module', '-e', script];
   const { leader, lines, untilGone } = await startFamily(t, process.execPath, args);
   leader.kill('SIGUSR2');
   await untilGone();
+  await until(
+    () => isStopped(leader.pid),
+    () => 'the process group to stop',
+  );
   process.kill(-leader.pid, 'SIGCONT');
   t.has(JSON.parse((await lines.next()).value), { code: 137, isGone: true, wasKilled: true });
   await once(leader, 'exit');
