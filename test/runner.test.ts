@@ -9,7 +9,6 @@ import { oldestNodeVersion, shippedNodeVersion } from '../scripts/packages/node-
 import { releaseObstacle, testedCommit, writeRecord } from '../scripts/runner/passed-runs.mjs';
 import { temporaryDirectory } from './support/daemon.ts';
 import { outside } from './support/outside.ts';
-import { nightlyOnly } from './support/settings.ts';
 import { until } from './support/until.ts';
 
 const runner = join(import.meta.dirname, '../scripts/test.mjs');
@@ -50,23 +49,16 @@ t.test('a file that would pass the second time fails the run', async (t) => {
   t.match(log, /# Times.*\n( +\d+\.\d s){2} {2}.*one\.test\.mjs/);
 });
 
-t.test(
-  'a failure prints the command that repeats it, with its seed and settings',
-  nightlyOnly,
-  async (t) => {
-    const settings = join(compiled, 'test/support/settings.mjs');
-    const body = `import { numberSetting, testSeed } from '${settings}';
+t.test('a failure prints the command that repeats it, with its seed and settings', async (t) => {
+  const settings = join(compiled, 'test/support/settings.mjs');
+  const body = `import { numberSetting, testSeed } from '${settings}';
       t.fail('seed ' + testSeed + ' in ' + numberSetting('ROUNDS', 1) + ' rounds');`;
-    const given = await run(t, body, '1', '', ['TEST_SEED=7', 'ROUNDS=3']);
-    t.match(given.stdout, 'seed 7 in 3 rounds');
-    t.match(given.stdout, /To repeat it: TEST_SEED=7 ROUNDS=3 \.ci\/run \S+one\.test\.mjs\n/);
-    const nightly = await run(t, body, '1', '1');
-    t.match(
-      nightly.stdout,
-      /seed (\d{7,}) in 1 rounds.*To repeat it: TEST_SEED=\1 \.ci\/nightly /s,
-    );
-  },
-);
+  const given = await run(t, body, '1', '', ['TEST_SEED=7', 'ROUNDS=3']);
+  t.match(given.stdout, 'seed 7 in 3 rounds');
+  t.match(given.stdout, /To repeat it: TEST_SEED=7 ROUNDS=3 \.ci\/run \S+one\.test\.mjs\n/);
+  const nightly = await run(t, body, '1', '1');
+  t.match(nightly.stdout, /seed (\d{7,}) in 1 rounds.*To repeat it: TEST_SEED=\1 \.ci\/nightly /s);
+});
 
 t.test('a skip counts as a skip, and fails CI unless it is listed', async (t) => {
   const body = `t.pass('runs');
@@ -105,7 +97,7 @@ t.test('an uncaught error fails the test that is running, and the rest still run
   }
 });
 
-t.test('a stack trace refers to the TypeScript source', nightlyOnly, async (t) => {
+t.test('a stack trace refers to the TypeScript source', async (t) => {
   const root = join(import.meta.dirname, '..');
   const body = `import { assert } from '${root}/node_modules/.cache/compiled/src/base/assert.mjs';
     t.test('throws', async () => assert(false, 'a bug'));`;
@@ -115,7 +107,7 @@ t.test('a stack trace refers to the TypeScript source', nightlyOnly, async (t) =
   t.match(source[line - 1], 'throw', 'the frame is the line that throws', { stdout });
 });
 
-t.test('an interrupt ends the files that run', nightlyOnly, async (t) => {
+t.test('an interrupt ends the files that run', async (t) => {
   const cwd = await temporaryDirectory(t);
   const file = join(cwd, 'one.test.mjs');
   writeFileSync(

@@ -9,7 +9,6 @@ import { connect } from '../../src/client/database.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { dumpHash } from '../support/dump-hash.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { steadyDaemon } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { siteFor } from '../undo/site.ts';
@@ -111,7 +110,7 @@ t.test('the commands look at an archive, and a damaged one is refused', async (t
   t.match(await dqlited(['backup', 'verify', ...from]), { code: 1, err: /is damaged/ });
 });
 
-t.test('an old state is put beside the living database', nightlyOnly, async (t) => {
+t.test('an old state is put beside the living database', async (t) => {
   const to = await temporaryDirectory(t);
   const daemon = await steadyDaemon(t, ['--backup-to', to, '--backup-interval', '100']);
   const database = await connect({ servers: [daemon.address], database: 'app' });
@@ -138,7 +137,7 @@ t.test('an old state is put beside the living database', nightlyOnly, async (t) 
   t.match(await dqlited(['restore', '--from', to]), { code: 2, err: /name the file/ });
 });
 
-t.test('an encrypted archive needs its key', nightlyOnly, async (t) => {
+t.test('an encrypted archive needs its key', async (t) => {
   const directory = await temporaryDirectory(t);
   const [key, other] = [join(directory, 'key'), join(directory, 'other')];
   writeFileSync(key, `${'1f'.repeat(32)}\n`);

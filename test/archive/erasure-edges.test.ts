@@ -17,7 +17,6 @@ import { auditOf } from '../support/audit.ts';
 import { dqlited, dqlitedOutput } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { runAsPrinted } from '../support/follow-advice.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import { until, untilPassed } from '../support/until.ts';
 import { changesToAccept, ErasureStore, filesIn } from './erasure-store.ts';
@@ -165,45 +164,41 @@ t.test('in a directory', async (t) => {
     t.strictSame(await inSteps.holdersOf(marker), []);
   });
 
-  await t.test(
-    'one refusal gives the command that erases a whole chain of renames',
-    nightlyOnly,
-    async (t) => {
-      const { marker } = await create('there');
-      await must('database', 'rename', 'there', 'back');
-      await must('database', 'rename', 'back', 'there');
-      await drop('there');
-      const markers = [];
-      for (let round = 0; round < 2; round++) {
-        markers.push((await create('often')).marker);
-        await must('database', 'rename', 'often', 'moved');
-        await drop('moved');
-      }
-      const stranger = await create('moved');
+  await t.test('one refusal gives the command that erases a whole chain of renames', async (t) => {
+    const { marker } = await create('there');
+    await must('database', 'rename', 'there', 'back');
+    await must('database', 'rename', 'back', 'there');
+    await drop('there');
+    const markers = [];
+    for (let round = 0; round < 2; round++) {
+      markers.push((await create('often')).marker);
+      await must('database', 'rename', 'often', 'moved');
       await drop('moved');
-      await must('backup', 'snapshot');
+    }
+    const stranger = await create('moved');
+    await drop('moved');
+    await must('backup', 'snapshot');
 
-      const listsAll = await store.copy(t);
-      t.match(await listsAll.run('backup', 'erase', 'there', 'back', '--yes'), {
-        code: 0,
-        err: /erased 3 databases: .* nothing left/,
-      });
-      t.strictSame(await listsAll.holdersOf(marker), []);
+    const listsAll = await store.copy(t);
+    t.match(await listsAll.run('backup', 'erase', 'there', 'back', '--yes'), {
+      code: 0,
+      err: /erased 3 databases: .* nothing left/,
+    });
+    t.strictSame(await listsAll.holdersOf(marker), []);
 
-      for (const [args, secrets] of [
-        [['there'], [marker]],
-        [['back'], [marker]],
-        [['often', '--all-dropped'], markers],
-      ]) {
-        const copy = await store.copy(t);
-        const { code, err } = await copy.run('backup', 'erase', ...args, '--yes');
-        t.equal(code, 2);
-        t.match(await followErasure(err), /nothing left/);
-        for (const secret of secrets) t.strictSame(await copy.holdersOf(secret), []);
-        t.equal(await restored(copy, ...stranger.flags), stranger.marker);
-      }
-    },
-  );
+    for (const [args, secrets] of [
+      [['there'], [marker]],
+      [['back'], [marker]],
+      [['often', '--all-dropped'], markers],
+    ]) {
+      const copy = await store.copy(t);
+      const { code, err } = await copy.run('backup', 'erase', ...args, '--yes');
+      t.equal(code, 2);
+      t.match(await followErasure(err), /nothing left/);
+      for (const secret of secrets) t.strictSame(await copy.holdersOf(secret), []);
+      t.equal(await restored(copy, ...stranger.flags), stranger.marker);
+    }
+  });
 
   await t.test('a lease that is neither released nor renewed makes it fail', async (t) => {
     const { marker } = await create('stalled');
@@ -269,29 +264,25 @@ t.test('in a directory', async (t) => {
     });
   });
 
-  await t.test(
-    'a database that spans parts is blanked, and damage is still found',
-    nightlyOnly,
-    async (t) => {
-      const { marker } = await create('large');
-      await must('sql', 'large', `INSERT INTO t SELECT x || zeroblob(18e6) || x FROM t`);
-      const next = await create('next');
-      await must('backup', 'snapshot');
-      await drop('large');
-      t.match(await erase('large', '--yes'), { code: 0 });
-      t.strictSame(await store.holdersOf(marker), []);
-      t.equal(await restored(store, '--database', 'next'), next.marker);
-      t.match(await store.run('backup', 'verify', '--all'), { code: 0 });
-      for (const kind of ['/parts/', '/log/']) {
-        const copy = await store.copy(t);
-        const name = (await copy.holdersOf(next.marker)).findLast((one) => one.includes(kind));
-        const content = await unpack(name, copy.objects().get(name), undefined);
-        content[content.indexOf(next.marker)] ^= 1;
-        copy.put(name, await pack([content], undefined));
-        t.match(await copy.run('backup', 'verify', '--all'), { code: 1, err: /is damaged/ }, kind);
-      }
-    },
-  );
+  await t.test('a database that spans parts is blanked, and damage is still found', async (t) => {
+    const { marker } = await create('large');
+    await must('sql', 'large', `INSERT INTO t SELECT x || zeroblob(18e6) || x FROM t`);
+    const next = await create('next');
+    await must('backup', 'snapshot');
+    await drop('large');
+    t.match(await erase('large', '--yes'), { code: 0 });
+    t.strictSame(await store.holdersOf(marker), []);
+    t.equal(await restored(store, '--database', 'next'), next.marker);
+    t.match(await store.run('backup', 'verify', '--all'), { code: 0 });
+    for (const kind of ['/parts/', '/log/']) {
+      const copy = await store.copy(t);
+      const name = (await copy.holdersOf(next.marker)).findLast((one) => one.includes(kind));
+      const content = await unpack(name, copy.objects().get(name), undefined);
+      content[content.indexOf(next.marker)] ^= 1;
+      copy.put(name, await pack([content], undefined));
+      t.match(await copy.run('backup', 'verify', '--all'), { code: 1, err: /is damaged/ }, kind);
+    }
+  });
 
   await t.test('a damaged object that may hold the data is removed', async (t) => {
     const { marker } = await create('torn');
@@ -374,7 +365,7 @@ t.test('in a directory', async (t) => {
   });
 });
 
-t.test('in a bucket', nightlyOnly, async (t) => {
+t.test('in a bucket', async (t) => {
   const { cluster, create, drop, must, store } = await siteFor(t, true);
   const { bucket } = store;
 
@@ -464,7 +455,7 @@ t.test('in a bucket', nightlyOnly, async (t) => {
   });
 });
 
-t.test('a cluster that is restored into the same location', nightlyOnly, async (t) => {
+t.test('a cluster that is restored into the same location', async (t) => {
   const { cluster, create, must, restored, store } = await siteFor(t, false);
   const [node] = cluster.nodes;
   const [leaving, earlier] = [await create('leaving'), await create('earlier')];
@@ -507,7 +498,7 @@ t.test('a cluster that is restored into the same location', nightlyOnly, async (
   t.strictSame(await alone.holdersOf(leaving.marker), []);
 });
 
-t.test("the guide's procedure does not wait for --backup-interval", nightlyOnly, async (t) => {
+t.test("the guide's procedure does not wait for --backup-interval", async (t) => {
   const { create, drop, must, store } = await siteFor(t, false, '--backup-interval', '5min');
   const erase = (...args: string[]) => store.run('backup', 'erase', 'app', '--yes', ...args);
   const { marker } = await create('app');

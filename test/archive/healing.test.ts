@@ -4,7 +4,7 @@ import t from 'tap';
 import { logName } from '../../src/archive/format/names.ts';
 import { removeExpired } from '../../src/archive/writer/expiry.ts';
 import { loadHashing } from '../../src/base/hashing.ts';
-import { nightlyOnly, numberSetting, sampleOf, testSeed } from '../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../support/settings.ts';
 import { damaged, pickObject } from './random-damage.ts';
 import { SimulatedLog } from './simulated-cluster.ts';
 import { SimulatedSite } from './simulated-site.ts';
@@ -247,7 +247,7 @@ t.test('a snapshot that is under way does not hide that the archive has vanished
   t.equal(await site.restore(), 10);
 });
 
-t.test('only a neighbor that had stopped counts as a predecessor', nightlyOnly, async (t) => {
+t.test('only a neighbor that had stopped counts as a predecessor', async (t) => {
   const { site } = await siteWithWrites();
   const predecessorOf = async (id, name, forMs, others = []) => {
     const log = new SimulatedLog(site.clock, site.random);
@@ -313,7 +313,7 @@ t.test('verification keeps to its rate', async (t) => {
   t.ok(site.log.wallMs - beganMs > count * 1000);
 });
 
-t.test('looking after an idle archive takes few requests', nightlyOnly, async (t) => {
+t.test('looking after an idle archive takes few requests', async (t) => {
   const { site } = await siteWithWrites();
   const pass = async (steps, stepMs) => {
     for (let step = 0; step < steps; step++) {

@@ -6,7 +6,7 @@ import { maxRestMs } from '../../src/archive/lease/writer-lease-rest.ts';
 import { restore } from '../../src/archive/restore/restore.ts';
 import { loadHashing } from '../../src/base/hashing.ts';
 import { hurriedClock } from '../support/hurried-clock.ts';
-import { nightlyOnly, numberSetting, sampleOf } from '../support/settings.ts';
+import { numberSetting, sampleOf } from '../support/settings.ts';
 import { SimulatedBucket } from './simulated-bucket.ts';
 import { SimulatedDatabases, SimulatedLog } from './simulated-cluster.ts';
 import { SimulatedSite } from './simulated-site.ts';
@@ -100,7 +100,7 @@ t.test('an idle cluster makes at most 1000 requests a day', async (t) => {
   }
 });
 
-t.test('and no more in the day after a member has gone down', nightlyOnly, async (t) => {
+t.test('and no more in the day after a member has gone down', async (t) => {
   const hours = numberSetting('IDLE_HOURS', { short: 1, full: 1, nightly: 24 });
   const site = await idleCluster();
   await age(site, hours < 24 ? 25 * hour : hour);

@@ -9,7 +9,6 @@ import { keyFingerprint, readKeyring } from '../../src/archive/format/keyring.ts
 import { dqlited } from '../support/command-line.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
 import { followAdvice } from '../support/follow-advice.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { steadyProgram } from '../support/steady-clock.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until, untilLogged } from '../support/until.ts';
@@ -39,7 +38,7 @@ async function archivingServer(t: Test, key: Buffer | undefined) {
   return { cluster, file, node, servers, to, from: ['--from', to] };
 }
 
-t.test('servers and commands can read their key from a pipe', nightlyOnly, async (t) => {
+t.test('servers and commands can read their key from a pipe', async (t) => {
   const [pipe, to] = [join(await temporaryDirectory(t), 'key'), await temporaryDirectory(t)];
   execFileSync('mkfifo', [pipe]);
   const flags = ['--backup-to', to, '--backup-key-file', pipe];
@@ -100,35 +99,27 @@ t.test('a server notices that its key file was replaced, and that it was put bac
   });
 });
 
-t.test(
-  'commands that are given a key warn of plaintext, until a key is in use',
-  nightlyOnly,
-  async (t) => {
-    const { cluster, file, from, node } = await archivingServer(t, undefined);
-    const copy = join(await temporaryDirectory(t), 'copy.db');
-    const restore = ['restore', '--database', 'app', copy, '--yes'];
-    for (const command of [['backup', 'verify'], ['backup', 'list'], ['history', 'app'], restore]) {
-      const result = await dqlited([...command, ...from, ...file.flags]);
-      t.match(
-        result,
-        { code: 0, err: /warning: a key was given, but .* not encrypted/ },
-        command[0],
-      );
-    }
-    t.match(await dqlited(['backup', 'verify', ...from]), { err: 'timeline 1 is not encrypted' });
-    await node.process.stop();
-    await cluster.start(node, file.flags);
-    await untilArchived(cluster, node, keyA);
-    t.match(await dqlited(['backup', 'list', ...from, ...file.flags]), {
-      out: new RegExp(`1 +none\\n.* 2 +${a}\\n`),
-      err: /plaintext remains until timeline 1 expires after 20/,
-    });
-    t.match(await dqlited(['backup', 'verify', ...from, ...file.flags]), {
-      code: 0,
-      err: `timeline 2 is encrypted with key ${a}`,
-    });
-  },
-);
+t.test('commands that are given a key warn of plaintext, until a key is in use', async (t) => {
+  const { cluster, file, from, node } = await archivingServer(t, undefined);
+  const copy = join(await temporaryDirectory(t), 'copy.db');
+  const restore = ['restore', '--database', 'app', copy, '--yes'];
+  for (const command of [['backup', 'verify'], ['backup', 'list'], ['history', 'app'], restore]) {
+    const result = await dqlited([...command, ...from, ...file.flags]);
+    t.match(result, { code: 0, err: /warning: a key was given, but .* not encrypted/ }, command[0]);
+  }
+  t.match(await dqlited(['backup', 'verify', ...from]), { err: 'timeline 1 is not encrypted' });
+  await node.process.stop();
+  await cluster.start(node, file.flags);
+  await untilArchived(cluster, node, keyA);
+  t.match(await dqlited(['backup', 'list', ...from, ...file.flags]), {
+    out: new RegExp(`1 +none\\n.* 2 +${a}\\n`),
+    err: /plaintext remains until timeline 1 expires after 20/,
+  });
+  t.match(await dqlited(['backup', 'verify', ...from, ...file.flags]), {
+    code: 0,
+    err: `timeline 2 is encrypted with key ${a}`,
+  });
+});
 
 t.test(
   'a restored cluster that has lost its key says so, until an operator accepts it',

@@ -7,7 +7,6 @@ import { dqlited, dqlitedOutput } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { lastingPort } from '../support/server-process.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { untilPassed } from '../support/until.ts';
 
 t.setTimeout(600_000);
@@ -181,7 +180,7 @@ t.test('a drop counts before the archive has it', async (t) => {
   t.equal(await lagging.notes('a'), 'second');
 });
 
-t.test('a drop that only a snapshot covers cannot be ruled out', nightlyOnly, async (t) => {
+t.test('a drop that only a snapshot covers cannot be ruled out', async (t) => {
   const one = await siteFor(t);
   await one.create('a', 'first');
   const at = await one.moment();
@@ -198,29 +197,25 @@ t.test('a drop that only a snapshot covers cannot be ruled out', nightlyOnly, as
   t.equal(await one.notes('a'), 'second');
 });
 
-t.test(
-  'a lifetime continues into a later timeline, as far as they share their past',
-  nightlyOnly,
-  async (t) => {
-    const one = await siteFor(t);
-    const copy = join(one.root, 'copy');
-    for (const name of ['a', 'b']) await one.create(name, 'first');
-    const shared = await one.moment();
-    await one.restart(() => cpSync(one.directory, copy, { recursive: true }));
-    await one.passOn('a');
-    await one.moment();
-    await one.restart(() => {
-      rmSync(one.directory, { recursive: true });
-      cpSync(copy, one.directory, { recursive: true });
-    });
-    await one.passOn('b');
-    await one.moment();
-    t.match(
-      await one.restore('a', '--timeline', '1', '--yes'),
-      uncertain('timeline 2 does not continue timeline 1'),
-      'the successor was abandoned, and the predecessor is back',
-    );
-    t.match(await one.restore('a', ...shared, '--yes'), { code: 0 }, 'its drop was abandoned too');
-    t.match(await one.restore('b', ...shared, '--yes'), { ...dropped, err: /\(commit 2-\d+\)/ });
-  },
-);
+t.test('a lifetime continues into a later timeline, as far as they share their past', async (t) => {
+  const one = await siteFor(t);
+  const copy = join(one.root, 'copy');
+  for (const name of ['a', 'b']) await one.create(name, 'first');
+  const shared = await one.moment();
+  await one.restart(() => cpSync(one.directory, copy, { recursive: true }));
+  await one.passOn('a');
+  await one.moment();
+  await one.restart(() => {
+    rmSync(one.directory, { recursive: true });
+    cpSync(copy, one.directory, { recursive: true });
+  });
+  await one.passOn('b');
+  await one.moment();
+  t.match(
+    await one.restore('a', '--timeline', '1', '--yes'),
+    uncertain('timeline 2 does not continue timeline 1'),
+    'the successor was abandoned, and the predecessor is back',
+  );
+  t.match(await one.restore('a', ...shared, '--yes'), { code: 0 }, 'its drop was abandoned too');
+  t.match(await one.restore('b', ...shared, '--yes'), { ...dropped, err: /\(commit 2-\d+\)/ });
+});

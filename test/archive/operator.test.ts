@@ -24,7 +24,6 @@ import { dqlited } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { followAdvice } from '../support/follow-advice.ts';
 import { lastingPort } from '../support/ports.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { steadyCluster, steadyProgram } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { directoryPlace, restoredFiles, sqlite3 } from './restored.ts';
@@ -93,7 +92,7 @@ t.test('a cluster of three', async (t) => {
   );
   await t.test(
     'the console takes a snapshot',
-    { skip: nightlyOnly.skip || (browserProgram().missing ?? false) },
+    { skip: browserProgram().missing ?? false },
     async (t) => {
       const browser = await browserFor(t);
       const page = await browser.newPage();
@@ -119,7 +118,7 @@ t.test('a cluster of three', async (t) => {
     do t.match(await snapshot(), { code: 0 });
     while (await writes(await cluster.leader()));
   });
-  await t.test('a member with storage of its own is reported', nightlyOnly, async (t) => {
+  await t.test('a member with storage of its own is reported', async (t) => {
     await node.process.stop();
     await cluster.start(node, ['--backup-to', `${to}-local`]);
     // The command notices this even before the member writes an archive of its own.
@@ -138,7 +137,6 @@ t.test('a cluster of three', async (t) => {
   });
   await t.test(
     'a leader with its own storage is reported after the other writer dies',
-    nightlyOnly,
     async (t) => {
       const transfer = ['cluster', 'transfer', node.address, '--servers', node.address];
       t.match(await dqlited(transfer), { code: 0 });
@@ -178,7 +176,7 @@ t.test('damage, an unmounted share and lost data directories', async (t) => {
   await followAdvice('archive_vanished', 'backup snapshot', node);
   await untilConditions(node, []);
 
-  await t.test('the data directory is lost', nightlyOnly, async (t) => {
+  await t.test('the data directory is lost', async (t) => {
     // A restored server has a new id.
     const restarted = { ...node, id: 'generated' };
     t.teardown(() => restarted.process.kill());
@@ -210,7 +208,7 @@ function corrupt(path) {
   writeFileSync(path, bytes);
 }
 
-t.test('an idle server replaces a local snapshot that it cannot upload', nightlyOnly, async (t) => {
+t.test('an idle server replaces a local snapshot that it cannot upload', async (t) => {
   const { node, objects, rows, snapshot, to, write } = await site(t, 1, [
     '--backup-verify-interval',
     '2s',
@@ -248,65 +246,57 @@ t.test('an idle server replaces a local snapshot that it cannot upload', nightly
   });
 });
 
-t.test(
-  'the archiving server repairs a checkpoint that it cannot upload',
-  nightlyOnly,
-  async (t) => {
-    const { cluster, database, objects, rows, snapshot } = await site(t, 3, ['--memory', '2MiB']);
-    for (let row = 0; row < 20; row++)
-      await database.exec('INSERT INTO t VALUES (randomblob(200000))');
-    await database.exec("INSERT INTO t VALUES ('a marker')");
-    const writer = () => JSON.parse(readFileSync(objects(/writer$/)[0], 'utf8'));
-    await until(
-      async () =>
-        (await snapshot()).code === 0 && writer().address !== (await cluster.leader()).address,
-      () => 'a follower has taken over the archive',
-    );
-    await snapshot();
-    const { directory } = cluster.nodes.find(({ address }) => address === writer().address);
-    const path = join(directory, checkpointName);
-    const offset = readFileSync(path).indexOf('a marker');
-    t.ok(offset > 0);
-    const descriptor = openSync(path, 'r+');
-    writeSync(descriptor, 'damaged', offset);
-    closeSync(descriptor);
-    t.match(await snapshot(), { code: 0 });
-    t.ok(readFileSync(path).includes('a marker'));
-    t.equal(await rows(), 21);
-  },
-);
+t.test('the archiving server repairs a checkpoint that it cannot upload', async (t) => {
+  const { cluster, database, objects, rows, snapshot } = await site(t, 3, ['--memory', '2MiB']);
+  for (let row = 0; row < 20; row++)
+    await database.exec('INSERT INTO t VALUES (randomblob(200000))');
+  await database.exec("INSERT INTO t VALUES ('a marker')");
+  const writer = () => JSON.parse(readFileSync(objects(/writer$/)[0], 'utf8'));
+  await until(
+    async () =>
+      (await snapshot()).code === 0 && writer().address !== (await cluster.leader()).address,
+    () => 'a follower has taken over the archive',
+  );
+  await snapshot();
+  const { directory } = cluster.nodes.find(({ address }) => address === writer().address);
+  const path = join(directory, checkpointName);
+  const offset = readFileSync(path).indexOf('a marker');
+  t.ok(offset > 0);
+  const descriptor = openSync(path, 'r+');
+  writeSync(descriptor, 'damaged', offset);
+  closeSync(descriptor);
+  t.match(await snapshot(), { code: 0 });
+  t.ok(readFileSync(path).includes('a marker'));
+  t.equal(await rows(), 21);
+});
 
-t.test(
-  'a copy that was recovered with --new-archive is backed up separately',
-  nightlyOnly,
-  async (t) => {
-    const { cluster, node, snapshot, to, write } = await site(t, 1);
-    await write(3);
-    await snapshot();
-    await node.process.stop();
-    const [original] = readdirSync(to);
-    const [directory, port] = [await temporaryDirectory(t), await lastingPort()];
-    cpSync(node.directory, directory, { recursive: true });
-    await cluster.start(node);
-    const member = `${node.id}=127.0.0.1:${port}`;
-    t.match(await dqlited(['recover', directory, '--member', member, '--new-archive']), {
-      code: 0,
-    });
-    const flags = ['--backup-to', to];
-    const copy = await startDaemon({ command: steadyProgram, directory, port, flags });
-    t.teardown(() => copy.kill());
-    await dqlited(['sql', '-s', copy.address, 'app', 'DELETE FROM t WHERE rowid = 1']);
-    await write(1);
-    await Promise.all([snapshot(), dqlited(['backup', 'snapshot', '-s', copy.address])]);
-    t.equal(readdirSync(to).length, 2);
-    for (const name of readdirSync(to)) {
-      const path = `${to}-${name}.db`;
-      await dqlited(['restore', '--from', to, '--cluster', name, '--database', 'app', path]);
-      t.equal(sqlite3(path, 'SELECT count(*) FROM t'), name === original ? '4' : '2');
-    }
-    for (const one of [node, { directory }]) await untilConditions(one, []);
-  },
-);
+t.test('a copy that was recovered with --new-archive is backed up separately', async (t) => {
+  const { cluster, node, snapshot, to, write } = await site(t, 1);
+  await write(3);
+  await snapshot();
+  await node.process.stop();
+  const [original] = readdirSync(to);
+  const [directory, port] = [await temporaryDirectory(t), await lastingPort()];
+  cpSync(node.directory, directory, { recursive: true });
+  await cluster.start(node);
+  const member = `${node.id}=127.0.0.1:${port}`;
+  t.match(await dqlited(['recover', directory, '--member', member, '--new-archive']), {
+    code: 0,
+  });
+  const flags = ['--backup-to', to];
+  const copy = await startDaemon({ command: steadyProgram, directory, port, flags });
+  t.teardown(() => copy.kill());
+  await dqlited(['sql', '-s', copy.address, 'app', 'DELETE FROM t WHERE rowid = 1']);
+  await write(1);
+  await Promise.all([snapshot(), dqlited(['backup', 'snapshot', '-s', copy.address])]);
+  t.equal(readdirSync(to).length, 2);
+  for (const name of readdirSync(to)) {
+    const path = `${to}-${name}.db`;
+    await dqlited(['restore', '--from', to, '--cluster', name, '--database', 'app', path]);
+    t.equal(sqlite3(path, 'SELECT count(*) FROM t'), name === original ? '4' : '2');
+  }
+  for (const one of [node, { directory }]) await untilConditions(one, []);
+});
 
 t.test('an outage leaves no gap, even across a restart, up to --backup-max-log', async (t) => {
   // Whole pages fill the limit after a few writes.
@@ -334,7 +324,7 @@ t.test('an outage leaves no gap, even across a restart, up to --backup-max-log',
     () => !readdirSync(node.directory).some((name) => name.startsWith('0000000000000001-')),
     () => 'the archived log is removed',
   );
-  await t.test('a longer outage leaves a gap', nightlyOnly, async (t) => {
+  await t.test('a longer outage leaves a gap', async (t) => {
     await t.rejects(
       rows(await outage(['--backup-max-log', '64KiB'])),
       /missing the writes between/,

@@ -7,7 +7,6 @@ import { decodeHolder } from '../../src/archive/format/holder.ts';
 import { ArchiveHeartbeats } from '../../src/server/archive-heartbeats.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { sqlite3 } from './restored.ts';
@@ -71,27 +70,23 @@ t.test('an idle cluster leaves its archive alone, and still restores and fails o
   t.equal(lease().end.timeline, '000001');
 });
 
-t.test(
-  'the writer rests while a member is down, which is no rival when it returns',
-  nightlyOnly,
-  async (t) => {
-    const { cluster, lease, untilLease } = await site(t, 3);
-    await untilLease(({ idleUntilMs, leads }) => idleUntilMs && !leads, 'a follower rests');
-    const { address, run } = lease();
-    const leader = await cluster.leader();
-    const other = cluster.nodes.find((node) => node !== leader && node.address !== address);
-    await other.process.kill();
-    await untilLease(({ restMs }) => restMs === undefined, 'the writer misses the member');
-    await untilLease(({ restMs }) => restMs > 0, 'the writer rests again');
-    await cluster.start(other);
-    await until(
-      async () => (await cluster.status(other)).archive.ageMs < 5000,
-      () => 'the member knows that the archive is current',
-    );
-    t.match((await cluster.status(other)).archive, { writer: address, problem: undefined });
-    t.equal(lease().run, run);
-  },
-);
+t.test('the writer rests while a member is down, which is no rival when it returns', async (t) => {
+  const { cluster, lease, untilLease } = await site(t, 3);
+  await untilLease(({ idleUntilMs, leads }) => idleUntilMs && !leads, 'a follower rests');
+  const { address, run } = lease();
+  const leader = await cluster.leader();
+  const other = cluster.nodes.find((node) => node !== leader && node.address !== address);
+  await other.process.kill();
+  await untilLease(({ restMs }) => restMs === undefined, 'the writer misses the member');
+  await untilLease(({ restMs }) => restMs > 0, 'the writer rests again');
+  await cluster.start(other);
+  await until(
+    async () => (await cluster.status(other)).archive.ageMs < 5000,
+    () => 'the member knows that the archive is current',
+  );
+  t.match((await cluster.status(other)).archive, { writer: address, problem: undefined });
+  t.equal(lease().run, run);
+});
 
 t.test('a member that still follows the leader does not count as down', async (t) => {
   const dial = () => {

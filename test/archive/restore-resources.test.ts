@@ -12,13 +12,13 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonFor, program, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { freePort } from '../support/ports.ts';
-import { isNightly, nightlyOnly, numberSetting } from '../support/settings.ts';
+import { numberSetting } from '../support/settings.ts';
 import { smallFileSystem } from '../support/small-file-system.ts';
 import { steadyDaemon } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 
 const tenants = numberSetting('TENANTS', { short: 80, full: 80, nightly: 10_000 });
-const megabytes = numberSetting('RESTORE_MEGABYTES', 1024);
+const megabytes = numberSetting('RESTORE_MEGABYTES', { short: 256, full: 256, nightly: 1024 });
 const descriptors = Math.min(1024, tenants - 4);
 
 t.setTimeout(600_000);
@@ -84,14 +84,12 @@ t.test(
     const noSpace = { code: 1, err: `not enough space in ${small} (the restore needs at least` };
     const large = [...restore, '--database', 'large'];
     t.match(await dqlited([...large, join(small, 'large.db')]), noSpace);
-    if (isNightly) {
-      t.match(await limited([...large, '--as', 'other'], small), noSpace);
-      t.match(await dqlited([...restore, small]), noSpace);
-      t.match(await dqlited([...large, join(small, 'large.db'), '--force']), {
-        code: 1,
-        err: `not enough space in ${small} (it filled up`,
-      });
-    }
+    t.match(await limited([...large, '--as', 'other'], small), noSpace);
+    t.match(await dqlited([...restore, small]), noSpace);
+    t.match(await dqlited([...large, join(small, 'large.db'), '--force']), {
+      code: 1,
+      err: `not enough space in ${small} (it filled up`,
+    });
     t.same(readdirSync(small), []);
     t.match(await dqlited([...restore, '--database', 'typo', copy]), {
       code: 2,
@@ -113,36 +111,32 @@ t.test(
   },
 );
 
-t.test(
-  'a restore of a large snapshot and a long log takes less than 250 MB',
-  nightlyOnly,
-  async (t) => {
-    const directory = await temporaryDirectory(t);
-    const [archive, copy] = [join(directory, 'archive'), join(directory, 'copy.db')];
-    const { address } = await daemonFor(t, ['--backup-to', archive, '--backup-interval', '100']);
-    const sql = (text: string) => dqlited(['sql', '-s', address, 'app', text]);
-    const fill = async (): Promise<void> => {
-      for (let done = 0; done < megabytes / 2; done += 16)
-        await sql('INSERT INTO t SELECT randomblob(100000) FROM generate_series(1, 160)');
-    };
-    await sql('CREATE TABLE t (v)');
-    await fill();
-    await dqlited(['backup', 'snapshot', '-s', address]);
-    await fill();
-    const preload = join(import.meta.dirname, '../undo/resource-usage.cjs');
-    const restore = ['restore', '--from', archive, '-s', address, '--database', 'app', copy];
-    await until(
-      async () => {
-        const args = ['--require', preload, program, ...restore];
-        await promisify(execFile)(process.execPath, args, { cwd: directory });
-        return statSync(copy).size >= megabytes * 1e6;
-      },
-      () => 'the archive has the last write',
-    );
-    const { maxRSS } = JSON.parse(readFileSync(join(directory, 'usage'), 'utf8'));
-    t.ok(maxRSS * 1024 < 250e6, `${Math.round((maxRSS * 1024) / 1e6)} MB`);
-  },
-);
+t.test('a restore of a large snapshot and a long log takes less than 250 MB', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const [archive, copy] = [join(directory, 'archive'), join(directory, 'copy.db')];
+  const { address } = await daemonFor(t, ['--backup-to', archive, '--backup-interval', '100']);
+  const sql = (text: string) => dqlited(['sql', '-s', address, 'app', text]);
+  const fill = async (): Promise<void> => {
+    for (let done = 0; done < megabytes / 2; done += 16)
+      await sql('INSERT INTO t SELECT randomblob(100000) FROM generate_series(1, 160)');
+  };
+  await sql('CREATE TABLE t (v)');
+  await fill();
+  await dqlited(['backup', 'snapshot', '-s', address]);
+  await fill();
+  const preload = join(import.meta.dirname, '../undo/resource-usage.cjs');
+  const restore = ['restore', '--from', archive, '-s', address, '--database', 'app', copy];
+  await until(
+    async () => {
+      const args = ['--require', preload, program, ...restore];
+      await promisify(execFile)(process.execPath, args, { cwd: directory });
+      return statSync(copy).size >= megabytes * 1e6;
+    },
+    () => 'the archive has the last write',
+  );
+  const { maxRSS } = JSON.parse(readFileSync(join(directory, 'usage'), 'utf8'));
+  t.ok(maxRSS * 1024 < 250e6, `${Math.round((maxRSS * 1024) / 1e6)} MB`);
+});
 
 t.test('a transaction in parts changes the file only if it is complete', async (t) => {
   const files = new DatabaseFiles(await temporaryDirectory(t));

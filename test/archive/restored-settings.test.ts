@@ -3,7 +3,6 @@
 import t from 'tap';
 import { alice, Caller, ops, siteFlags } from '../security/tenant-site.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(600_000);
@@ -66,7 +65,7 @@ t.test('a recreated database gets the settings that it has not set itself', asyn
   t.match(await admin.command('sql', 'shop', 'SELECT count(*) FROM orders'), /\b3\b/);
 });
 
-t.test('without a drop, --across-drop changes no setting', nightlyOnly, async (t) => {
+t.test('without a drop, --across-drop changes no setting', async (t) => {
   await admin.command('backup', 'snapshot');
   const at = new Date().toISOString();
   await admin.command('backup', 'snapshot');
@@ -75,7 +74,7 @@ t.test('without a drop, --across-drop changes no setting', nightlyOnly, async (t
   t.match(await settingsOf('shop'), /foreign-keys +auto/);
 });
 
-t.test('an existing database keeps its own, and the command says so', nightlyOnly, async (t) => {
+t.test('an existing database keeps its own, and the command says so', async (t) => {
   await admin.command('database', 'create', 'other');
   t.match(
     await restoreAs(admin, 'other'),

@@ -15,7 +15,7 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
 import { replaceFile } from '../support/replace-file.ts';
 import { lastingPort, startServer } from '../support/server-process.ts';
-import { nightlyOnly, sampleOf, testSeed } from '../support/settings.ts';
+import { sampleOf, testSeed } from '../support/settings.ts';
 import { steadyProgram } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { breakArchive } from './break-archive.ts';
@@ -157,7 +157,7 @@ for (const [kind, kept] of sampleOf('COPIED_LOGS', logs, 1)) {
   });
 }
 
-t.test('moments stay in order when the clock is wrong for one write', nightlyOnly, async (t) => {
+t.test('moments stay in order when the clock is wrong for one write', async (t) => {
   const one = await site(t);
   const file = join(one.root, 'clock');
   replaceFile(file, '0');
@@ -249,47 +249,43 @@ t.test('`backup verify` fails for a database that SQLite calls damaged', async (
   t.match(await one.restored(), /mixes two histories/);
 });
 
-t.test(
-  'a restore from a damaged archive is right, or leaves the old file',
-  nightlyOnly,
-  async (t) => {
-    const seed = testSeed;
-    t.comment(`TEST_SEED=${seed}`);
-    const { int } = seededRandom(seed);
-    const one = await site(t);
-    const flags = ['--snapshot-threshold', '8', '--snapshot-trailing', '8'];
-    const values = Array.from({ length: 30 }, (_, at) => at);
-    let server = await one.start([...flags, '--backup-to', join(one.root, 'elsewhere')]);
-    await one.sql('CREATE TABLE t (v)', ...inserts(...values.slice(0, 26)));
-    await server.stop();
-    server = await one.start();
-    for (const value of values.slice(26)) {
-      await one.sql(...inserts(value));
-      await one.archived();
-    }
-    await server.stop();
-    t.equal(await one.restored(), values.join());
+t.test('a restore from a damaged archive is right, or leaves the old file', async (t) => {
+  const seed = testSeed;
+  t.comment(`TEST_SEED=${seed}`);
+  const { int } = seededRandom(seed);
+  const one = await site(t);
+  const flags = ['--snapshot-threshold', '8', '--snapshot-trailing', '8'];
+  const values = Array.from({ length: 30 }, (_, at) => at);
+  let server = await one.start([...flags, '--backup-to', join(one.root, 'elsewhere')]);
+  await one.sql('CREATE TABLE t (v)', ...inserts(...values.slice(0, 26)));
+  await server.stop();
+  server = await one.start();
+  for (const value of values.slice(26)) {
+    await one.sql(...inserts(value));
+    await one.archived();
+  }
+  await server.stop();
+  t.equal(await one.restored(), values.join());
 
-    const paths = readdirSync(one.to, { recursive: true }).map((name) => join(one.to, name));
-    let refused = 0;
-    for (const path of paths.filter((path) => statSync(path).isFile() && statSync(path).size > 0)) {
-      const whole = readFileSync(path);
-      const at = int(0, whole.length - 1);
-      const flipped = Buffer.from(whole);
-      flipped[at] ^= 1 << int(0, 7);
-      for (const damaged of [flipped, whole.subarray(0, at), undefined]) {
-        if (damaged === undefined) rmSync(path);
-        else writeFileSync(path, damaged);
-        writeFileSync(one.out, 'old');
-        const result = await one.restored();
-        if (result === values.join()) continue;
-        refused++;
-        t.match(result, /archive|timeline/, path);
-        t.notMatch(result, bugNotice);
-        t.equal(readFileSync(one.out, 'utf8'), 'old');
-      }
-      writeFileSync(path, whole);
+  const paths = readdirSync(one.to, { recursive: true }).map((name) => join(one.to, name));
+  let refused = 0;
+  for (const path of paths.filter((path) => statSync(path).isFile() && statSync(path).size > 0)) {
+    const whole = readFileSync(path);
+    const at = int(0, whole.length - 1);
+    const flipped = Buffer.from(whole);
+    flipped[at] ^= 1 << int(0, 7);
+    for (const damaged of [flipped, whole.subarray(0, at), undefined]) {
+      if (damaged === undefined) rmSync(path);
+      else writeFileSync(path, damaged);
+      writeFileSync(one.out, 'old');
+      const result = await one.restored();
+      if (result === values.join()) continue;
+      refused++;
+      t.match(result, /archive|timeline/, path);
+      t.notMatch(result, bugNotice);
+      t.equal(readFileSync(one.out, 'utf8'), 'old');
     }
-    t.ok(refused > 0);
-  },
-);
+    writeFileSync(path, whole);
+  }
+  t.ok(refused > 0);
+});

@@ -5,7 +5,7 @@ import t from 'tap';
 import { loadHashing } from '../../src/base/hashing.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
-import { nightlyOnly, sampleOf } from '../support/settings.ts';
+import { sampleOf } from '../support/settings.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import { until } from '../support/until.ts';
 import { MockBucket, mockEnvironment } from './mock-bucket.ts';
@@ -98,7 +98,7 @@ t.test('a bucket that refuses every read is not taken for damage', async (t) => 
   t.equal(site.servers[0].writer.progress.health.damagedMs, damagedMs);
 });
 
-t.test('status and the commands accept an old snapshot in cold storage', nightlyOnly, async (t) => {
+t.test('status and the commands accept an old snapshot in cold storage', async (t) => {
   // biome-ignore lint/style/noProcessEnv: the server inherits the credentials
   Object.assign(process.env, mockEnvironment);
   const bucket = await MockBucket.start(t);

@@ -10,7 +10,6 @@ import { untilArchived } from '../archive/key-files.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { filesWithMarkers } from '../support/marker-scan.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { steadyCluster } from '../support/steady-clock.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';
 
@@ -53,7 +52,7 @@ t.test('the value stays gone after a restart, and the archive continues', async 
   t.match(await dqlited(['backup', 'verify', '--from', to]), { code: 0 });
 });
 
-t.test('an FTS5 index keeps a deleted word until it is optimized', nightlyOnly, async (t) => {
+t.test('an FTS5 index keeps a deleted word until it is optimized', async (t) => {
   const cluster = await TestCluster.of(t, 1);
   const { run } = await withDeletedValue(cluster);
   const word = 'qx7zpl2mvt9kdw4rhb5nc8ej';
@@ -82,7 +81,7 @@ t.test('log that is not archived stays', async (t) => {
   t.notSame(await filesOn(cluster.nodes[0]), []);
 });
 
-t.test('a leader that dies half-way is named, and the others finish', nightlyOnly, async (t) => {
+t.test('a leader that dies half-way is named, and the others finish', async (t) => {
   const cluster = await TestCluster.of(t, 3);
   const { filesOn, run } = await withDeletedValue(cluster);
   const leader = await cluster.leader();
@@ -103,7 +102,7 @@ t.test('a leader that dies half-way is named, and the others finish', nightlyOnl
   t.same(await filesOn(leader), []);
 });
 
-t.test('an empty spare has nothing to drop, unlike an outdated one', nightlyOnly, async (t) => {
+t.test('an empty spare has nothing to drop, unlike an outdated one', async (t) => {
   const cluster = await TestCluster.of(t, 1, ['--no-role-management']);
   const spare = await cluster.add();
   const { filesOn, run } = await withDeletedValue(cluster);

@@ -11,7 +11,6 @@ import { connectTo } from '../../src/runtime/native/endpoints.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { suspend } from '../support/suspend.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
@@ -96,7 +95,7 @@ t.test('a copy does not replace a database that somebody makes meanwhile', async
   await run('database', 'drop', 'raced', '--yes');
 });
 
-t.test('a rename may take longer than a transaction may be idle', nightlyOnly, async (t) => {
+t.test('a rename may take longer than a transaction may be idle', async (t) => {
   const { address } = await daemonFor(t, ['--idle-transaction-timeout', '3000']);
   await dqlited(['sql', 'slow', 'CREATE TABLE t(x)', '-s', address]);
   const proxy = await FaultyProxy.before(t, [address]);
@@ -186,7 +185,7 @@ t.test('vacuum gives back space', async (t) => {
   });
 });
 
-t.test('all databases are copied from a follower while writes continue', nightlyOnly, async (t) => {
+t.test('all databases are copied from a follower while writes continue', async (t) => {
   const flags = ['--join', daemon.address];
   const follower = await startDaemon({ directory: await temporaryDirectory(t), id: 2, flags });
   t.teardown(() => follower.kill());

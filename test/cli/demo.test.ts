@@ -10,7 +10,6 @@ import { connect } from '../../src/client/index.ts';
 import { ScriptedServer } from '../client/scripted-server.ts';
 import { daemonFor, program } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
-import { nightlyOnly } from '../support/settings.ts';
 
 /** Outlasts the minute after which a demo gives up on its start, so that a failure shows its reason. */
 const deadlineMs = 70_000;
@@ -91,7 +90,7 @@ async function nothingRemains(processIds: readonly number[], directory: string):
 
 const allIsThere = /\d writes were acknowledged, and every one of them is there\./;
 
-t.test('the demo ends after the given time, and leaves nothing behind', nightlyOnly, async (t) => {
+t.test('the demo ends after the given time, and leaves nothing behind', async (t) => {
   const demo = new Demo(t, ['--seconds', '2']);
   const servers = await demo.processIds();
   const directory = directoryOf(servers[0] ?? 0);
@@ -125,7 +124,7 @@ t.test('another server leads after kill -9 of the leader, and no write is lost',
   t.ok(await nothingRemains(servers, directory), 'nothing remains');
 });
 
-t.test('keys kill a server and start it again', nightlyOnly, async (t) => {
+t.test('keys kill a server and start it again', async (t) => {
   const demo = new Demo(t, [], true);
   await demo.until(/Server \d is the leader\. A write/);
   demo.press('k');
@@ -166,7 +165,7 @@ t.test('the load starts although an election leaves its first statement in doubt
   t.equal(server.asked.filter((sql) => sql === create).length, 3);
 });
 
-t.test('no server remains when the demo is killed', nightlyOnly, async (t) => {
+t.test('no server remains when the demo is killed', async (t) => {
   const demo = new Demo(t);
   const servers = await demo.processIds();
   const directory = directoryOf(servers[0] ?? 0);

@@ -11,7 +11,6 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { crashAfter, sqlite } from '../support/native-sqlite.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(300_000);
@@ -91,7 +90,7 @@ t.test('every name can be dumped, and one failure does not end --all', async (t)
   });
   t.equal(valuesIn(all), '0123456789');
 
-  await t.test('a name alone gives the name of its file', nightlyOnly, async (t) => {
+  await t.test('a name alone gives the name of its file', async (t) => {
     const single = await temporaryDirectory(t);
     const dump = (name: string) =>
       builtDqlited(['dump', name, '-s', daemon.address], { cwd: single });

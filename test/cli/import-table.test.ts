@@ -19,7 +19,7 @@ import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { mutated } from '../support/mutations.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { savedForms } from '../support/saved-files.ts';
-import { nightlyOnly, numberSetting, sampleOf, testSeed } from '../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../support/settings.ts';
 import { sharedDaemon } from '../support/shared-servers.ts';
 
 t.setTimeout(300_000);
@@ -153,7 +153,7 @@ t.test('a column gets a type only when that changes none of its values', async (
   t.equal((await load('a,,A,a_2\n1,2,3,4\n')).rows, "'a','column_2','A_3','a_2'\n1,2,3,4");
 });
 
-t.test('rows far behind the beginning decide, too', nightlyOnly, async (t) => {
+t.test('rows far behind the beginning decide, too', async (t) => {
   const start = `a;b;c;d\n${numbered(20_000, (i) => `${i};${i};;x`)}`;
   const { database, err } = await load(inWindows(`${start}007;0,5;3;é\n`), [
     '--encoding',
@@ -347,36 +347,25 @@ t.test('a bad row is named by its line, and nothing is loaded', async (t) => {
   });
 });
 
-t.test(
-  'a load that has moved to an SQL thread counts its rows and names a bad line',
-  nightlyOnly,
-  async (t) => {
-    const file = `id,v\n${numbered(8000, (i) => `${i === 7777 ? 5 : i},${'x'.repeat(200)}`)}`;
-    const schema = (conflict: string) =>
-      `CREATE TABLE t(id INTEGER UNIQUE ON CONFLICT ${conflict}, v)`;
-    const importWith = async (conflict: string) => {
-      await dqlited(['sql', conflict, schema(conflict), ...servers]);
-      const { err } = await dqlited([
-        'import',
-        conflict,
-        fileWith(file),
-        '--table',
-        't',
-        ...servers,
-      ]);
-      return { err, count: await judged(conflict, 'SELECT count(*) FROM t') };
-    };
-    t.match(await importWith('IGNORE'), {
-      err: /loaded 7999 rows.* another 1 row/,
-      count: /^7999$/,
+t.test('a load that has moved to an SQL thread counts its rows and names a bad line', async (t) => {
+  const file = `id,v\n${numbered(8000, (i) => `${i === 7777 ? 5 : i},${'x'.repeat(200)}`)}`;
+  const schema = (conflict: string) =>
+    `CREATE TABLE t(id INTEGER UNIQUE ON CONFLICT ${conflict}, v)`;
+  const importWith = async (conflict: string) => {
+    await dqlited(['sql', conflict, schema(conflict), ...servers]);
+    const { err } = await dqlited(['import', conflict, fileWith(file), '--table', 't', ...servers]);
+    return { err, count: await judged(conflict, 'SELECT count(*) FROM t') };
+  };
+  t.match(await importWith('IGNORE'), {
+    err: /loaded 7999 rows.* another 1 row/,
+    count: /^7999$/,
+  });
+  for (const conflict of ['ABORT', 'ROLLBACK'])
+    t.match(await importWith(conflict), {
+      err: /line 7778: UNIQUE .*\("id" is 5\)/,
+      count: /^0$/,
     });
-    for (const conflict of ['ABORT', 'ROLLBACK'])
-      t.match(await importWith(conflict), {
-        err: /line 7778: UNIQUE .*\("id" is 5\)/,
-        count: /^0$/,
-      });
-  },
-);
+});
 
 t.test('a lost connection loads no row twice', async (t) => {
   const proxy = await FaultyProxy.before(t, [daemon.address]);

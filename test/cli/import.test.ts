@@ -16,7 +16,7 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { contentOfFile, crashAfter, sqlite } from '../support/native-sqlite.ts';
-import { isNightly, nightlyOnly, sampleOf } from '../support/settings.ts';
+import { isNightly, sampleOf } from '../support/settings.ts';
 import { sharedDaemon } from '../support/shared-servers.ts';
 import { until } from '../support/until.ts';
 
@@ -372,7 +372,7 @@ t.test(
     t.match(await sql('module fts4', 'CREATE VIRTUAL TABLE g USING fts4(x)'), {
       err: /no such module: fts4/,
     });
-    await t.test('the same holds for another engine and page size', nightlyOnly, async (t) => {
+    await t.test('the same holds for another engine and page size', async (t) => {
       const other = ['-s', (await daemonFor(t, ['--engine', 'wa-sqlite'])).address];
       await dqlited(['import', 'app', file('module fts4'), '--force', ...other]);
       t.match(
@@ -463,7 +463,7 @@ t.test('an interrupted import leaves nothing behind', async (t) => {
   );
 });
 
-t.test('followers and restarted servers have the same content', nightlyOnly, async (t) => {
+t.test('followers and restarted servers have the same content', async (t) => {
   const directory = await temporaryDirectory(t);
   const leader = await startDaemon({ directory });
   const next = await startDaemon({
@@ -495,7 +495,7 @@ t.test('mistakes get a sentence', async (t) => {
   t.match(await load('wrong', file('damaged')), { code: 1, err: /SQLite cannot read/ });
 });
 
-t.test('a file that exceeds a limit names it', nightlyOnly, async (t) => {
+t.test('a file that exceeds a limit names it', async (t) => {
   const small = await daemonFor(t, ['--max-transaction-pages', '16']);
   const refused = await dqlited(['import', '-s', small.address, 'app', file('new')]);
   t.match(refused, { code: 1, err: /too large for one transaction: see --max-transaction-pages/ });

@@ -17,7 +17,7 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { writeFolder } from '../support/migration-folders.ts';
 import { lastRelease } from '../support/releases.ts';
-import { isNightly, nightlyOnly, numberSetting, sampleOf, testSeed } from '../support/settings.ts';
+import { isNightly, numberSetting, sampleOf, testSeed } from '../support/settings.ts';
 import { type GeneratedScript, generateScript, schemas, separated } from './generated-inserts.ts';
 
 t.setTimeout(1_800_000);
@@ -121,7 +121,7 @@ t.test('generated scripts have the same results as with separate statements', as
   for (const name of joinable) t.ok(joined.has(name), `rows are joined for the table "${name}"`);
 });
 
-t.test('so they have on the last release', nightlyOnly, async (t) => {
+t.test('so they have on the last release', async (t) => {
   const command = builtRelease(lastRelease().commit);
   const old = await startDaemon({ command, directory: await temporaryDirectory(t) });
   t.teardown(() => old.kill());
@@ -198,7 +198,7 @@ t.test('a row that is rolled back leaves no trace in last_insert_rowid()', async
   t.match(result, { error: /^line 2: FOREIGN KEY/, lines: [/^integer 1$/] });
 });
 
-t.test('a dump that outgrows max-size fails at one line', nightlyOnly, async (t) => {
+t.test('a dump that outgrows max-size fails at one line', async (t) => {
   const setup = `${schemas.untyped} BEGIN;`;
   const inserts = rowsOf(20_000, (id) => `INSERT INTO t VALUES (${id},'${'x'.repeat(900)}',0,0)`);
   const name = `db${databaseCount}`;
@@ -244,23 +244,19 @@ t.test('a trigger that is created between two runs applies to the second', async
   t.equal(await compare(t, daemon.address, { setup, inserts }, 'the same results'), 1);
 });
 
-t.test(
-  'a large migration is applied whole, or names its line and leaves nothing',
-  nightlyOnly,
-  async (t) => {
-    const file = (badId: number): string =>
-      `-- migrate:up\n${schemas.untyped}\n${rowsOf(12_000, (id) => `INSERT INTO t VALUES(${id === badId ? 1 : id},'a',1.5,NULL)`)}-- migrate:down\nDROP TABLE t;`;
-    const migrate = (badId: number) =>
-      dqlited([
-        'migrate',
-        '-s',
-        daemon.address,
-        'large',
-        writeFolder(join(directory, `${badId}`), { '1.sql': file(badId) }),
-      ]);
-    t.match(await migrate(11_111), { code: 1, err: '1.sql, line 11113: UNIQUE constraint failed' });
-    t.match(await migrate(0), { code: 0 });
-    const { out } = await dqlited(['sql', '-s', daemon.address, 'large', 'SELECT sum(b) FROM t']);
-    t.match(out, '18000');
-  },
-);
+t.test('a large migration is applied whole, or names its line and leaves nothing', async (t) => {
+  const file = (badId: number): string =>
+    `-- migrate:up\n${schemas.untyped}\n${rowsOf(12_000, (id) => `INSERT INTO t VALUES(${id === badId ? 1 : id},'a',1.5,NULL)`)}-- migrate:down\nDROP TABLE t;`;
+  const migrate = (badId: number) =>
+    dqlited([
+      'migrate',
+      '-s',
+      daemon.address,
+      'large',
+      writeFolder(join(directory, `${badId}`), { '1.sql': file(badId) }),
+    ]);
+  t.match(await migrate(11_111), { code: 1, err: '1.sql, line 11113: UNIQUE constraint failed' });
+  t.match(await migrate(0), { code: 0 });
+  const { out } = await dqlited(['sql', '-s', daemon.address, 'large', 'SELECT sum(b) FROM t']);
+  t.match(out, '18000');
+});

@@ -6,7 +6,6 @@ import t from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { daemonCommand, daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
 import { freePort } from '../support/ports.ts';
-import { nightlyOnly } from '../support/settings.ts';
 
 /** Node.js knows zones only by name, and takes this rule for UTC. */
 const zone = 'TZ=AAA-5:30BBB,M3.5.0,M10.5.0/3';
@@ -45,7 +44,7 @@ t.test("a server's log on a terminal has the times that date shows", async (t) =
   });
 });
 
-t.test('watch has the times that date shows', nightlyOnly, async (t) => {
+t.test('watch has the times that date shows', async (t) => {
   const servers = ['--servers', (await daemonFor(t)).address];
   await dqlited(['sql', ...servers, 'app', 'CREATE TABLE t (v)']);
   await t.test('a live query', async (t) => {

@@ -14,7 +14,7 @@ import t from 'tap';
 import { connectCluster } from '../../src/client/index.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
-import { nightlyOnly, numberSetting, sampleOf } from '../support/settings.ts';
+import { numberSetting, sampleOf } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(300_000);
@@ -148,7 +148,7 @@ t.test('a folder that contradicts most records changes no database', async (t) =
   t.strictSame(await values('history-1', 'SELECT name FROM sqlite_schema'), []);
 });
 
-t.test('a record that differs stops only its own database', nightlyOnly, async (t) => {
+t.test('a record that differs stops only its own database', async (t) => {
   const path = folder('odd', { '1.sql': 'CREATE TABLE t (x)' });
   const names = ['odd-1', 'odd-2', 'odd-3', 'odd-4'];
   for (const name of names) await command('migrate', name, path);
@@ -439,7 +439,7 @@ t.test('the fingerprint of a schema shows drift, but not spelling', async (t) =>
   t.match((await command('database', 'list')).out, new RegExp(`print-3 .* ${prints[3]} `));
 });
 
-t.test('restore says when a database was dropped, and its advice works', nightlyOnly, async (t) => {
+t.test('restore says when a database was dropped, and its advice works', async (t) => {
   const restore = (name: string, ...flags: string[]) =>
     command('restore', '--from', archive, '--database', name, '--as', 'back', '--yes', ...flags);
   await cluster.database('acme').exec('CREATE TABLE t (x); INSERT INTO t VALUES (42)');
@@ -457,7 +457,7 @@ t.test('restore says when a database was dropped, and its advice works', nightly
   t.match(await restore('acne'), { code: 2, err: /there was no database "acne"/ });
 });
 
-t.test('restore also finds a drop that precedes the newest snapshot', nightlyOnly, async (t) => {
+t.test('restore also finds a drop that precedes the newest snapshot', async (t) => {
   const [directory, from] = [join(base, 'older'), join(base, 'older-archive')];
   const first = await startDaemon({ directory });
   await dqlited(['sql', '-s', first.address, 'acme', 'CREATE TABLE t (x)']);

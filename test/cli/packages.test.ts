@@ -8,7 +8,6 @@ import t from 'tap';
 import { daemonCommand, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort, startServer } from '../support/server-process.ts';
-import { nightlyOnly } from '../support/settings.ts';
 
 const root = join(import.meta.dirname, '../..');
 
@@ -122,7 +121,7 @@ t.test('both npm packages work where they are installed', async (t) => {
   t.match(stderr, /MisuseError/);
   t.notMatch(stderr, /.{1000}/, 'an uncaught error does not print a minified source line');
 
-  await t.test('their types compile', nightlyOnly, async (t) => {
+  await t.test('their types compile', async (t) => {
     const sources = {
       'import.mts': '@dqlited/client',
       'require.cts': '@dqlited/client',

@@ -7,7 +7,7 @@ import { createProgram } from '../../src/cli/program.ts';
 import { daemonCommand, daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort, startServer } from '../support/server-process.ts';
-import { nightlyOnly } from '../support/settings.ts';
+import { ciOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 const scripts = join(import.meta.dirname, '../../scripts');
@@ -109,30 +109,26 @@ function chunksIn(path: string): string[] {
   return JSON.parse(readFileSync(path, 'latin1').split('\n', 1)[0]).map(([name]) => name);
 }
 
-t.test(
-  "a server's next start accepts the compiled code of both its threads",
-  nightlyOnly,
-  async (t) => {
-    const cache = await temporaryDirectory(t);
-    const fileOf = (name: string) => compiled(cache).find(([path]) => path.includes(`/${name}-`));
-    /** Runs a server until it has saved the main thread's code, which it does after Raft's. */
-    const serve = async () => {
-      const directory = await temporaryDirectory(t);
-      const start = daemonCommand({ command, directory, port: await freePort() });
-      const server = await startServer({ ...start, environment: { CACHE_DIRECTORY: cache } });
-      await until(
-        () => fileOf('main') !== undefined,
-        () => 'the code is saved',
-      );
-      await server.stop();
-      return fileOf('raft-worker');
-    };
-    const first = await serve();
-    t.ok(first);
-    rmSync(fileOf('main')[0]);
-    t.strictSame(await serve(), first, "the Raft thread's file is not written again");
-  },
-);
+t.test("a server's next start accepts the compiled code of both its threads", ciOnly, async (t) => {
+  const cache = await temporaryDirectory(t);
+  const fileOf = (name: string) => compiled(cache).find(([path]) => path.includes(`/${name}-`));
+  /** Runs a server until it has saved the main thread's code, which it does after Raft's. */
+  const serve = async () => {
+    const directory = await temporaryDirectory(t);
+    const start = daemonCommand({ command, directory, port: await freePort() });
+    const server = await startServer({ ...start, environment: { CACHE_DIRECTORY: cache } });
+    await until(
+      () => fileOf('main') !== undefined,
+      () => 'the code is saved',
+    );
+    await server.stop();
+    return fileOf('raft-worker');
+  };
+  const first = await serve();
+  t.ok(first);
+  rmSync(fileOf('main')[0]);
+  t.strictSame(await serve(), first, "the Raft thread's file is not written again");
+});
 
 t.test('a command loads no other command, and its next run compiles nothing', async (t) => {
   const [cache, daemon] = await Promise.all([temporaryDirectory(t), daemonFor(t)]);
@@ -154,7 +150,7 @@ t.test('a command loads no other command, and its next run compiles nothing', as
 
 t.test(
   'an embedded server keeps its compiled code, even if it stops at once',
-  nightlyOnly,
+  ciOnly,
   async (t) => {
     const cache = await temporaryDirectory(t);
     const serve = async () => {

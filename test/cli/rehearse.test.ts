@@ -8,7 +8,7 @@ import { connectCluster } from '../../src/client/index.ts';
 import { dqlited } from '../support/command-line.ts';
 import { program } from '../support/daemon.ts';
 import { atGate, gate } from '../support/gate.ts';
-import { nightlyOnly, sampleOf } from '../support/settings.ts';
+import { sampleOf } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { frame, handshake, request, uint64, WireConnection } from '../support/wire.ts';
@@ -223,7 +223,7 @@ t.test('others may write to a database, or drop it, in the middle of a file', as
   t.notMatch((await command('database', 'list')).out, /busy/);
 });
 
-t.test('a database may be larger than the memory', nightlyOnly, async (t) => {
+t.test('a database may be larger than the memory', async (t) => {
   const copy = `CREATE TABLE copy AS SELECT * FROM t; DROP TABLE t; ALTER TABLE copy RENAME TO t;`;
   const args = await prepare(
     'large',

@@ -9,7 +9,6 @@ import { accessFile } from '../support/access-table.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, program, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
@@ -121,7 +120,7 @@ t.test('commands for a running server work through --servers', async (t) => {
   });
 });
 
-t.test('kill does not guess between servers that use the same id', nightlyOnly, async (t) => {
+t.test('kill does not guess between servers that use the same id', async (t) => {
   const servers = [await daemonFor(t), await daemonFor(t)].map(({ address }) => address);
   const both = ['--servers', servers.join(',')];
   const connectTo = async (address) => {
@@ -174,7 +173,7 @@ t.test('over TLS, a user has the permissions of the console', async (t) => {
   t.match((await as('admin', 'cluster', 'list')).out, joined.address);
 });
 
-t.test('a server without HTTP is reported as such', nightlyOnly, async (t) => {
+t.test('a server without HTTP is reported as such', async (t) => {
   const { address } = await daemonFor(t, ['--no-http']);
   t.match(await dqlited(['status', '--servers', address]), { code: 1, err: /--no-http/ });
 });

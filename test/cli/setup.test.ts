@@ -17,7 +17,6 @@ import { setTimeout } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { outcomeOf } from '../support/built-program.ts';
 import { outside } from '../support/outside.ts';
-import { nightlyOnly } from '../support/settings.ts';
 
 const root = join(import.meta.dirname, '../..');
 /** The source files that a build needs besides src/cli/main.ts. */
@@ -187,26 +186,22 @@ t.test('a server does not wait for the addon, which is built once beside it', as
   await run(directory, [], 'scripts/setup.mjs');
 });
 
-t.test(
-  'a server says that its addon is being built, and does not ask for cargo',
-  nightlyOnly,
-  async (t) => {
-    const directory = checkoutWithAddon(t);
-    tool(directory, 'cargo', 'exit 0');
-    const loader = join(directory, 'native-aio/index.js');
-    cpSync(join(root, 'native-aio/index.js'), loader);
-    const reason = `createRequire(import.meta.url)(${JSON.stringify(loader)}).reason`;
-    writeFileSync(
-      join(directory, 'src/cli/main.ts'),
-      `import { createRequire } from 'node:module';
+t.test('a server says that its addon is being built, and does not ask for cargo', async (t) => {
+  const directory = checkoutWithAddon(t);
+  tool(directory, 'cargo', 'exit 0');
+  const loader = join(directory, 'native-aio/index.js');
+  cpSync(join(root, 'native-aio/index.js'), loader);
+  const reason = `createRequire(import.meta.url)(${JSON.stringify(loader)}).reason`;
+  writeFileSync(
+    join(directory, 'src/cli/main.ts'),
+    `import { createRequire } from 'node:module';
       export async function main(): Promise<void> { process.stdout.write(${reason}); }`,
-    );
-    t.match((await run(directory, ['start'])).out, /^the addon .* is being built/);
-    await untilBuilt(directory);
-  },
-);
+  );
+  t.match((await run(directory, ['start'])).out, /^the addon .* is being built/);
+  await untilBuilt(directory);
+});
 
-t.test('whoever needs the addon waits until it is built', nightlyOnly, async (t) => {
+t.test('whoever needs the addon waits until it is built', async (t) => {
   const directory = checkoutWithAddon(t);
   tool(directory, 'cargo', 'exit 0');
   await run(directory, ['start']);
@@ -217,7 +212,7 @@ t.test('whoever needs the addon waits until it is built', nightlyOnly, async (t)
   t.equal(builds(directory), 1);
 });
 
-t.test('a prebuilt addon is taken as it is', nightlyOnly, async (t) => {
+t.test('a prebuilt addon is taken as it is', async (t) => {
   const directory = checkoutWithAddon(t);
   tool(directory, 'cargo', 'exit 0');
   writeFileSync(join(directory, 'native-aio/prebuilt'), '');

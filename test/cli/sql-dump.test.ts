@@ -11,11 +11,11 @@ import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
-import { nightlyOnly, numberSetting } from '../support/settings.ts';
+import { numberSetting } from '../support/settings.ts';
 import { sharedDaemon } from '../support/shared-servers.ts';
 import { sqlCommand } from './sql-command.ts';
 
-const megabytes = numberSetting('DUMP_MEGABYTES', 250);
+const megabytes = numberSetting('DUMP_MEGABYTES', { short: 9, full: 9, nightly: 250 });
 
 t.setTimeout(600_000);
 
@@ -55,7 +55,7 @@ const databases = {
 };
 
 for (const [name, setup] of Object.entries(databases)) {
-  t.test(name, ['blob', 'wide'].includes(name) ? nightlyOnly : {}, async (t) => {
+  t.test(name, async (t) => {
     const succeeds = { code: 0, err: /^$/ };
     t.match(await sql(name, setup), succeeds);
     const expected = await download(name);

@@ -1,38 +1,21 @@
 // Plan: long
 
-import { writeFileSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import t, { type Test } from 'tap';
-import { connectCluster } from '../../src/client/index.ts';
+import t from 'tap';
 import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { atGate, gate } from '../support/gate.ts';
-import { isNightly, numberSetting } from '../support/settings.ts';
+import { numberSetting } from '../support/settings.ts';
 import { tenantSite } from '../support/tenant-site.ts';
-import { TestCluster } from '../support/test-cluster.ts';
 
 t.setTimeout(900_000);
 
 const count = numberSetting('TENANTS', { short: 10, full: 10, nightly: 300 });
 const pauseMs = numberSetting('WRITE_PAUSE_MS', { short: 200, full: 200, nightly: 0 });
 
-/** Only the nightly run has a failover, so a single server is enough for the others. */
-async function siteFor(t: Test) {
-  const directory = await temporaryDirectory(t);
-  if (isNightly) return tenantSite(directory);
-  const servers = await TestCluster.of(t, 1);
-  return {
-    servers,
-    client: await connectCluster({ servers: servers.addresses, timeoutMs: 300_000 }),
-    addMigration: (name: string, sql: string) => writeFileSync(join(directory, name), sql),
-    migrate: ['migrate', '--each', 'tenant-*', directory, '-s', servers.addresses.join()],
-  };
-}
-
 t.test('under load, a rehearsal names what the real run meets, and changes nothing', async (t) => {
-  const { addMigration, client, migrate, servers } = await siteFor(t);
+  const { addMigration, client, migrate, servers } = await tenantSite(await temporaryDirectory(t));
   t.teardown(() => {
     client.close();
     return servers.kill();
@@ -137,13 +120,11 @@ t.test('under load, a rehearsal names what the real run meets, and changes nothi
   t.match(text.err, `${count - 5} would be migrated, 5 would fail`);
   t.equal((await servers.status(leader)).lastIndex, lastIndex, 'nothing is logged');
 
-  if (isNightly) {
-    atGate(() => void leader.process.kill());
-    const cutOff = await dqlited([...migrate, '--rehearse', '--json']);
-    t.equal(leader.process.running, false);
-    t.strictSame(findingsOf(cutOff.out), found, 'a failover changes no finding');
-    t.strictSame(await onAll((name) => client.database(name).query(state)), before);
-  }
+  atGate(() => void leader.process.kill());
+  const cutOff = await dqlited([...migrate, '--rehearse', '--json']);
+  t.equal(leader.process.running, false);
+  t.strictSame(findingsOf(cutOff.out), found, 'a failover changes no finding');
+  t.strictSame(await onAll((name) => client.database(name).query(state)), before);
 
   const real = await dqlited(migrate);
   t.strictSame(

@@ -5,7 +5,6 @@ import { connect } from '../../src/client/index.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor } from '../support/daemon.ts';
 import { LibsqlStream, statement } from '../support/libsql.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { ask } from '../support/web-client.ts';
 
@@ -116,7 +115,6 @@ for (const write of [add, 'INSERT INTO seen VALUES (0)']) {
 
 t.test(
   'the command line knows concurrent transactions, and its commands keep working',
-  nightlyOnly,
   async (t) => {
     const run = (...args: string[]) => dqlited([...args, '-s', address]);
     const before = await counter();

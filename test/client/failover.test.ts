@@ -3,7 +3,6 @@
 import { EventEmitter, once } from 'node:events';
 import t, { type Test } from 'tap';
 import { ClientError, connect, type Database } from '../../src/client/index.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { suspend } from '../support/suspend.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { type Mishap, ScriptedServer } from './scripted-server.ts';
@@ -239,34 +238,30 @@ t.test('requests to a killed leader are repeated on the next leader', async (t) 
   );
 });
 
-t.test(
-  'calls continue when the leader stops responding, and no connection ends',
-  nightlyOnly,
-  async (t) => {
-    const cluster = await TestCluster.of(t, 3);
-    const { addresses: servers } = cluster;
-    // The one-hour timeout never expires during the test, so the calls can return only if the
-    // client detects that the server is unresponsive.
-    const options = { servers, database: 'app', timeoutMs: 3_600_000 };
-    const database = await connect({ ...options, exactlyOnce: true });
-    t.teardown(() => database.close());
-    await database.exec('CREATE TABLE notes (text)');
-    await Promise.all([1, 2, 3].map((n) => database.query('SELECT ?', [n]).all()));
-    const leader = await cluster.leader();
+t.test('calls continue when the leader stops responding, and no connection ends', async (t) => {
+  const cluster = await TestCluster.of(t, 3);
+  const { addresses: servers } = cluster;
+  // The one-hour timeout never expires during the test, so the calls can return only if the
+  // client detects that the server is unresponsive.
+  const options = { servers, database: 'app', timeoutMs: 3_600_000 };
+  const database = await connect({ ...options, exactlyOnce: true });
+  t.teardown(() => database.close());
+  await database.exec('CREATE TABLE notes (text)');
+  await Promise.all([1, 2, 3].map((n) => database.query('SELECT ?', [n]).all()));
+  const leader = await cluster.leader();
 
-    // Freeze the leader to simulate a machine that has lost power: it stops responding, but does
-    // not close its connections.
-    suspend(leader.process.processId);
-    await Promise.all([
-      database.exec("INSERT INTO notes VALUES ('once')"),
-      database.query('SELECT count(*) FROM notes').value(),
-    ]);
-    t.strictSame(await database.query('SELECT text FROM notes').all(), [{ text: 'once' }]);
-    t.ok(leader.process.running);
-  },
-);
+  // Freeze the leader to simulate a machine that has lost power: it stops responding, but does
+  // not close its connections.
+  suspend(leader.process.processId);
+  await Promise.all([
+    database.exec("INSERT INTO notes VALUES ('once')"),
+    database.query('SELECT count(*) FROM notes').value(),
+  ]);
+  t.strictSame(await database.query('SELECT text FROM notes').all(), [{ text: 'once' }]);
+  t.ok(leader.process.running);
+});
 
-t.test("with readFrom: 'all', queries leave whichever server hangs", nightlyOnly, async (t) => {
+t.test("with readFrom: 'all', queries leave whichever server hangs", async (t) => {
   const cluster = await TestCluster.of(t, 3);
   const leader = await cluster.leader();
   const options = { servers: cluster.addresses, database: 'app', timeoutMs: 3_600_000 };

@@ -8,7 +8,7 @@ import { connect } from '../../src/client/index.ts';
 import { browserProgram } from '../suites/interop/tools.ts';
 import { browserFor } from '../support/browser.ts';
 import { dqlited } from '../support/command-line.ts';
-import { nightlyOnly, sampleOf } from '../support/settings.ts';
+import { sampleOf } from '../support/settings.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { cells, click, goTo, type } from './console-page.ts';
@@ -80,7 +80,7 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
     }
   });
 
-  await t.test("it lists the server's extensions", nightlyOnly, async (t) => {
+  await t.test("it lists the server's extensions", async (t) => {
     const page = await open(t, browser, leader.address);
     await goTo(page, 'server');
     const name = /^unicode\.mjs \w{12} lower\(\), upper\(\), COLLATE unicode, /;
@@ -168,7 +168,7 @@ t.test('the console in a browser', { skip: tool.missing ?? false }, async (t) =>
       .waitFor();
   });
 
-  await t.test('another server becomes the leader by a click', nightlyOnly, async (t) => {
+  await t.test('another server becomes the leader by a click', async (t) => {
     const page = await open(t, browser, leader.address);
     const next = cluster.nodes.find(({ id }) => id !== leader.id);
     await goTo(page, 'members');

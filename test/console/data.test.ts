@@ -8,7 +8,6 @@ import { Application } from '../run/application.ts';
 import { browserProgram } from '../suites/interop/tools.ts';
 import { browserFor } from '../support/browser.ts';
 import { Listed, untilThreeVoters } from '../support/listed.ts';
-import { nightlyOnly } from '../support/settings.ts';
 
 t.setTimeout(600_000);
 
@@ -97,19 +96,15 @@ t.test(
       );
     });
 
-    await t.test(
-      'a follower shows the holder of a lease and its standby',
-      nightlyOnly,
-      async (t) => {
-        const flags = ['--exclusive', '--lease', '1h'];
-        const holder = await Application.start(t, servers.addresses, { flags });
-        const standby = await Application.launch(t, servers.addresses, { flags });
-        await page.goto(`http://${follower}/#/databases`);
-        const leases = page.getByRole('region', { name: 'Leases' });
-        await leases.getByText(`(process ${standby.runner.pid})`).waitFor();
-        const cells = await leases.getByRole('cell').allTextContents();
-        t.match(cells, ['app', `${holder.runner.pid})`, /active|silent/, `${standby.runner.pid})`]);
-      },
-    );
+    await t.test('a follower shows the holder of a lease and its standby', async (t) => {
+      const flags = ['--exclusive', '--lease', '1h'];
+      const holder = await Application.start(t, servers.addresses, { flags });
+      const standby = await Application.launch(t, servers.addresses, { flags });
+      await page.goto(`http://${follower}/#/databases`);
+      const leases = page.getByRole('region', { name: 'Leases' });
+      await leases.getByText(`(process ${standby.runner.pid})`).waitFor();
+      const cells = await leases.getByRole('cell').allTextContents();
+      t.match(cells, ['app', `${holder.runner.pid})`, /active|silent/, `${standby.runner.pid})`]);
+    });
   },
 );

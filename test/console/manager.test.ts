@@ -9,7 +9,6 @@ import { browserProgram } from '../suites/interop/tools.ts';
 import { browserFor } from '../support/browser.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { cells, run } from './console-page.ts';
@@ -78,53 +77,45 @@ t.test(
     await asAdmin('sql', 'acme-a', 'INSERT INTO t VALUES (zeroblob(400000)), (2)');
     await asAdmin('sql', 'acme-a', 'DELETE FROM t RETURNING 1');
 
-    await t.test(
-      'a database shows its meter, its limits and the room in use',
-      nightlyOnly,
-      async (t) => {
-        const figure = (name: string) => page.getByText(name, { exact: true }).locator('+ dd');
-        await goTo('databases/acme-a');
-        const limits = { 'max-size': '80kB', 'max-connections': '20', 'statement-timeout': '5s' };
-        for (const [name, value] of Object.entries(limits)) {
-          await page.getByTitle(`Change ${name}`).click();
-          await submit('', value, 'Save');
-          await page.getByRole('row', { name: new RegExp(`^${name} ${value} `) }).waitFor();
-        }
-        await figure('Rows changed').getByText('5', { exact: true }).waitFor();
-        const names = ['Statements', 'Rows returned', 'In use', 'Share of max-size'];
-        const shown = await Promise.all(names.map((name) => figure(name).innerText()));
-        t.strictSame(shown, ['3', '3', '8.0 kB', '10 % of 80 kB']);
-      },
-    );
+    await t.test('a database shows its meter, its limits and the room in use', async (t) => {
+      const figure = (name: string) => page.getByText(name, { exact: true }).locator('+ dd');
+      await goTo('databases/acme-a');
+      const limits = { 'max-size': '80kB', 'max-connections': '20', 'statement-timeout': '5s' };
+      for (const [name, value] of Object.entries(limits)) {
+        await page.getByTitle(`Change ${name}`).click();
+        await submit('', value, 'Save');
+        await page.getByRole('row', { name: new RegExp(`^${name} ${value} `) }).waitFor();
+      }
+      await figure('Rows changed').getByText('5', { exact: true }).waitFor();
+      const names = ['Statements', 'Rows returned', 'In use', 'Share of max-size'];
+      const shown = await Promise.all(names.map((name) => figure(name).innerText()));
+      t.strictSame(shown, ['3', '3', '8.0 kB', '10 % of 80 kB']);
+    });
 
-    await t.test(
-      'she creates, configures, copies, revokes and drops her own',
-      nightlyOnly,
-      async (t) => {
-        await goTo('databases');
-        await submit('New database', 'acme-new', 'Create');
-        await page.getByTitle('Change max-size').click();
-        await submit('', 'huge', 'Save');
-        await dialog.getByRole('alert').getByText('max-size is unlimited or').waitFor();
-        await submit('', '1MB', 'Save');
-        await page.getByText('Share of max-size').waitFor();
-        await page.getByTitle('Change changes').click();
-        await dialog.getByLabel('Value').selectOption('on');
-        await click('Save');
-        await page.getByRole('row', { name: /^changes on / }).waitFor();
-        await submit('Copy…', 'acme-copy', 'Copy');
-        await page.getByRole('heading', { name: 'acme-copy' }).waitFor();
-        await page.getByRole('row', { name: /^max-size 1MB / }).waitFor();
-        await click('Revoke tokens…');
-        await click('Revoke');
-        await page.getByText('The earlier tokens are revoked.').waitFor();
-        await submit('Drop…', 'acme-new', 'Drop');
-        await dialog.getByText('That is not its name.').waitFor();
-        t.match((await asAdmin('database', 'list')).out, 'acme-copy');
-        await submit('', 'acme-copy', 'Drop');
-        await lists('acme-a', 'acme-big', 'prices', 'acme-new');
-      },
-    );
+    await t.test('she creates, configures, copies, revokes and drops her own', async (t) => {
+      await goTo('databases');
+      await submit('New database', 'acme-new', 'Create');
+      await page.getByTitle('Change max-size').click();
+      await submit('', 'huge', 'Save');
+      await dialog.getByRole('alert').getByText('max-size is unlimited or').waitFor();
+      await submit('', '1MB', 'Save');
+      await page.getByText('Share of max-size').waitFor();
+      await page.getByTitle('Change changes').click();
+      await dialog.getByLabel('Value').selectOption('on');
+      await click('Save');
+      await page.getByRole('row', { name: /^changes on / }).waitFor();
+      await submit('Copy…', 'acme-copy', 'Copy');
+      await page.getByRole('heading', { name: 'acme-copy' }).waitFor();
+      await page.getByRole('row', { name: /^max-size 1MB / }).waitFor();
+      await click('Revoke tokens…');
+      await click('Revoke');
+      await page.getByText('The earlier tokens are revoked.').waitFor();
+      await submit('Drop…', 'acme-new', 'Drop');
+      await dialog.getByText('That is not its name.').waitFor();
+      t.match((await asAdmin('database', 'list')).out, 'acme-copy');
+      await submit('', 'acme-copy', 'Drop');
+      await lists('acme-a', 'acme-big', 'prices', 'acme-new');
+    });
 
     await t.test('she can change no other', async (t) => {
       await submit('New database', 'other', 'Create');
@@ -184,52 +175,42 @@ t.test(
       t.match((await asAdmin('sql', 'prices', 'SELECT 100 + count(*) FROM t')).out, '101');
     });
 
-    await t.test(
-      "of the leader's clients, she sees only those of her databases",
-      nightlyOnly,
-      async (t) => {
-        const endless = 'WITH c(x) AS (SELECT 1 UNION ALL SELECT x FROM c) SELECT count(*) FROM c';
-        const queries = ['rival', 'acme-a'].map((name) => asAdmin('sql', name, endless));
-        let running: { id: number }[] = [];
-        const areRunning = async () => {
-          running = JSON.parse((await asAdmin('sessions', '--json')).out).filter(({ sql }) =>
-            sql?.includes('UNION'),
-          );
-          return running.length === 2;
-        };
-        await until(areRunning, () => 'both queries are running');
-        await goTo('activity');
-        const sessions = page.getByRole('region', { name: 'Sessions' });
-        await sessions.getByText('acme-a').waitFor();
-        t.notMatch(await sessions.innerText(), 'rival');
-        for (const { id } of running) await asAdmin('kill', String(id));
-        await Promise.all(queries);
-      },
-    );
-
-    await t.test(
-      'a wrong password gets no page, and a certificate logs in',
-      nightlyOnly,
-      async (t) => {
-        const origin = `https://${follower.address}`;
-        const open = async (options: BrowserContextOptions) => {
-          const other = await browser.newPage({ ignoreHTTPSErrors: true, ...options });
-          t.teardown(() => other.close());
-          other.setDefaultTimeout(90_000);
-          return { other, response: await other.goto(`${origin}/#/sql/rival`) };
-        };
-        const wrong = await open({ httpCredentials: { username: 'ann', password: 'let me in' } });
-        t.equal(wrong.response?.status(), 401);
-        const [certPath, keyPath] = ['tls.crt', 'tls.key'].map((name) =>
-          join(certs, 'admin', name),
+    await t.test("of the leader's clients, she sees only those of her databases", async (t) => {
+      const endless = 'WITH c(x) AS (SELECT 1 UNION ALL SELECT x FROM c) SELECT count(*) FROM c';
+      const queries = ['rival', 'acme-a'].map((name) => asAdmin('sql', name, endless));
+      let running: { id: number }[] = [];
+      const areRunning = async () => {
+        running = JSON.parse((await asAdmin('sessions', '--json')).out).filter(({ sql }) =>
+          sql?.includes('UNION'),
         );
-        const { other } = await open({ clientCertificates: [{ origin, certPath, keyPath }] });
-        await run(other, "UPDATE t SET v = 'by certificate'", '1 row changed. Committed.');
-        t.match((await asAdmin('sql', 'rival', 'SELECT v FROM t')).out, 'by certificate');
-      },
-    );
+        return running.length === 2;
+      };
+      await until(areRunning, () => 'both queries are running');
+      await goTo('activity');
+      const sessions = page.getByRole('region', { name: 'Sessions' });
+      await sessions.getByText('acme-a').waitFor();
+      t.notMatch(await sessions.innerText(), 'rival');
+      for (const { id } of running) await asAdmin('kill', String(id));
+      await Promise.all(queries);
+    });
 
-    await t.test('a witness sends her to another server', nightlyOnly, async () => {
+    await t.test('a wrong password gets no page, and a certificate logs in', async (t) => {
+      const origin = `https://${follower.address}`;
+      const open = async (options: BrowserContextOptions) => {
+        const other = await browser.newPage({ ignoreHTTPSErrors: true, ...options });
+        t.teardown(() => other.close());
+        other.setDefaultTimeout(90_000);
+        return { other, response: await other.goto(`${origin}/#/sql/rival`) };
+      };
+      const wrong = await open({ httpCredentials: { username: 'ann', password: 'let me in' } });
+      t.equal(wrong.response?.status(), 401);
+      const [certPath, keyPath] = ['tls.crt', 'tls.key'].map((name) => join(certs, 'admin', name));
+      const { other } = await open({ clientCertificates: [{ origin, certPath, keyPath }] });
+      await run(other, "UPDATE t SET v = 'by certificate'", '1 row changed. Committed.');
+      t.match((await asAdmin('sql', 'rival', 'SELECT v FROM t')).out, 'by certificate');
+    });
+
+    await t.test('a witness sends her to another server', async () => {
       const witness = await cluster.add(3, ['--witness']);
       await page.goto(`https://${witness.address}/#/databases`);
       await page.getByText('A witness has no databases.').waitFor();

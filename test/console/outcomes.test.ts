@@ -11,7 +11,7 @@ import { browserProgram } from '../suites/interop/tools.ts';
 import { browserFor } from '../support/browser.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
-import { isNightly, nightlyOnly } from '../support/settings.ts';
+import { isNightly } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { cells, click, downloadedFile, editor, goTo, run, type } from './console-page.ts';
@@ -31,8 +31,7 @@ function cellsOfWorkbook(path: string): (string | number)[] {
 
 t.test('what the console reports', { skip: browserProgram().missing ?? false }, async (t) => {
   const archive = await temporaryDirectory(t);
-  // Only tests of the nightly run need a cluster.
-  const cluster = await TestCluster.of(t, isNightly ? 3 : 1, ['--backup-to', archive]);
+  const cluster = await TestCluster.of(t, 3, ['--backup-to', archive]);
   const leader = await cluster.leader();
   const [follower = leader] = cluster.nodes.filter((node) => node !== leader);
   const database = await connect({ servers: cluster.addresses, database: 'shop' });
@@ -59,24 +58,20 @@ t.test('what the console reports', { skip: browserProgram().missing ?? false }, 
     await goTo(page, 'sql/shop');
   });
 
-  await t.test(
-    'typing gives the text that was typed, and Tab completes',
-    nightlyOnly,
-    async (t) => {
-      const offers = page.locator('.cm-completionLabel');
-      const text = () => editor(page).innerText();
-      await editor(page).pressSequentially('SELECT ind');
-      await offers.getByText('INDEX', { exact: true }).waitFor();
-      t.strictSame(
-        (await offers.allInnerTexts()).filter((word) => word === 'INDICATOR'),
-        [],
-      );
-      await page.keyboard.type('\n(\n1\n) FR');
-      await offers.getByText('FROM', { exact: true }).waitFor();
-      await page.keyboard.press('Tab');
-      t.equal(await text(), 'SELECT ind\n(\n1\n) FROM');
-    },
-  );
+  await t.test('typing gives the text that was typed, and Tab completes', async (t) => {
+    const offers = page.locator('.cm-completionLabel');
+    const text = () => editor(page).innerText();
+    await editor(page).pressSequentially('SELECT ind');
+    await offers.getByText('INDEX', { exact: true }).waitFor();
+    t.strictSame(
+      (await offers.allInnerTexts()).filter((word) => word === 'INDICATOR'),
+      [],
+    );
+    await page.keyboard.type('\n(\n1\n) FR');
+    await offers.getByText('FROM', { exact: true }).waitFor();
+    await page.keyboard.press('Tab');
+    t.equal(await text(), 'SELECT ind\n(\n1\n) FROM');
+  });
 
   await t.test('Enter adds a line break and nothing else', async (t) => {
     await type(page, "  INSERT INTO items VALUES (2, 'a  b");
@@ -200,28 +195,24 @@ t.test('what the console reports', { skip: browserProgram().missing ?? false }, 
     t.equal(await filter.inputValue(), 'brief');
   });
 
-  await t.test(
-    'a text that is too large to store replaces the selection',
-    nightlyOnly,
-    async (t) => {
-      await type(page, 'DELETE FROM items');
-      await page.keyboard.press('Control+a');
-      await editor(page).evaluate((element) => {
-        const clipboardData = new DataTransfer();
-        clipboardData.setData(
-          'text/plain',
-          `${`/*${'x'.repeat(996)}*/\n`.repeat(6000)}SELECT 'pasted'`,
-        );
-        element.dispatchEvent(new ClipboardEvent('paste', { clipboardData }));
-      });
-      await click(page, /^Run/);
-      await page.getByRole('cell', { name: 'pasted' }).waitFor();
-      await page.getByText('a reload will discard it').waitFor();
-      t.equal(await stored(), 'old');
-      await page.reload();
-      t.notMatch(await editor(page).innerText(), 'DELETE');
-    },
-  );
+  await t.test('a text that is too large to store replaces the selection', async (t) => {
+    await type(page, 'DELETE FROM items');
+    await page.keyboard.press('Control+a');
+    await editor(page).evaluate((element) => {
+      const clipboardData = new DataTransfer();
+      clipboardData.setData(
+        'text/plain',
+        `${`/*${'x'.repeat(996)}*/\n`.repeat(6000)}SELECT 'pasted'`,
+      );
+      element.dispatchEvent(new ClipboardEvent('paste', { clipboardData }));
+    });
+    await click(page, /^Run/);
+    await page.getByRole('cell', { name: 'pasted' }).waitFor();
+    await page.getByText('a reload will discard it').waitFor();
+    t.equal(await stored(), 'old');
+    await page.reload();
+    t.notMatch(await editor(page).innerText(), 'DELETE');
+  });
 
   await t.test('Run again repeats an Explain as an Explain', async (t) => {
     await type(page, 'PRAGMA foreign_keys = ON; DELETE FROM items WHERE id = 1');
@@ -237,7 +228,7 @@ t.test('what the console reports', { skip: browserProgram().missing ?? false }, 
     t.equal(await stored(), 'old');
   });
 
-  await t.test("a selection's lines are numbered as in the editor", nightlyOnly, async (t) => {
+  await t.test("a selection's lines are numbered as in the editor", async (t) => {
     await type(page, "SELECT 1;\nSELECT 2;\nUPDATE items SET v = 'new';\nSELECT 4;\nSELECT nope");
     for (const key of ['Shift+ArrowUp', 'Shift+ArrowUp', 'Shift+Home'])
       await page.keyboard.press(key);
@@ -289,11 +280,8 @@ t.test('what the console reports', { skip: browserProgram().missing ?? false }, 
     t.equal(await stored(), 'old,kept');
   });
 
-  await t.test(
-    'the page tells what a failed statement has kept through triggers',
-    nightlyOnly,
-    async (t) => {
-      await database.exec(`CREATE TABLE guarded (v); CREATE VIEW entry AS SELECT id FROM items;
+  await t.test('the page tells what a failed statement has kept through triggers', async (t) => {
+    await database.exec(`CREATE TABLE guarded (v); CREATE VIEW entry AS SELECT id FROM items;
       CREATE TRIGGER guard BEFORE INSERT ON guarded BEGIN
         INSERT INTO items (v) VALUES (new.v);
         SELECT iif(new.v = 'kept', RAISE(FAIL, 'failed'), RAISE(ABORT, 'aborted'));
@@ -301,18 +289,17 @@ t.test('what the console reports', { skip: browserProgram().missing ?? false }, 
       CREATE TRIGGER enter INSTEAD OF INSERT ON entry BEGIN
         INSERT INTO items VALUES (new.id, 'entered');
       END`);
-      const kept = 'Whatever SQLite kept of this statement was committed: 0 rows, not counting';
-      await run(page, "INSERT INTO guarded VALUES ('lost')", /aborted\.$/);
-      await run(page, "BEGIN; INSERT INTO guarded VALUES ('kept')", 'failed. The script stopped');
-      t.equal(await stored(), 'old');
-      await run(page, "INSERT INTO guarded VALUES ('kept')", `failed. ${kept}`);
-      await run(page, 'INSERT OR FAIL INTO entry VALUES (7), (1)', `items.id. ${kept}`);
-      t.equal(await stored(), 'old,kept,entered');
-      await database.exec('DROP TABLE guarded; DROP VIEW entry');
-    },
-  );
+    const kept = 'Whatever SQLite kept of this statement was committed: 0 rows, not counting';
+    await run(page, "INSERT INTO guarded VALUES ('lost')", /aborted\.$/);
+    await run(page, "BEGIN; INSERT INTO guarded VALUES ('kept')", 'failed. The script stopped');
+    t.equal(await stored(), 'old');
+    await run(page, "INSERT INTO guarded VALUES ('kept')", `failed. ${kept}`);
+    await run(page, 'INSERT OR FAIL INTO entry VALUES (7), (1)', `items.id. ${kept}`);
+    t.equal(await stored(), 'old,kept,entered');
+    await database.exec('DROP TABLE guarded; DROP VIEW entry');
+  });
 
-  await t.test('a failed statement that SQLite undoes commits nothing', nightlyOnly, async (t) => {
+  await t.test('a failed statement that SQLite undoes commits nothing', async (t) => {
     // The server remembers an earlier PRAGMA foreign_keys=OFF for DROP TABLE.
     await run(page, 'PRAGMA foreign_keys=ON', 'Done.');
     for (const timing of ['', 'DEFERRABLE INITIALLY DEFERRED']) {
@@ -334,16 +321,12 @@ t.test('what the console reports', { skip: browserProgram().missing ?? false }, 
     }
   });
 
-  await t.test(
-    'an error names its own line, and an Explain commits nothing',
-    nightlyOnly,
-    async (t) => {
-      await run(page, "SELECT 1;\nSELECT 'ééé',\nv,\nnope\nFROM items", 'line 4: no such column');
-      await run(page, 'SELECT 1;\nEXPLAIN QUERY PLAN PRAGMA user_version = 5;\nSELECT 9', '9');
-      await page.getByRole('cell', { name: '9' }).waitFor();
-      t.equal(await page.getByText('Committed.').count(), 0);
-    },
-  );
+  await t.test('an error names its own line, and an Explain commits nothing', async (t) => {
+    await run(page, "SELECT 1;\nSELECT 'ééé',\nv,\nnope\nFROM items", 'line 4: no such column');
+    await run(page, 'SELECT 1;\nEXPLAIN QUERY PLAN PRAGMA user_version = 5;\nSELECT 9', '9');
+    await page.getByRole('cell', { name: '9' }).waitFor();
+    t.equal(await page.getByText('Committed.').count(), 0);
+  });
 
   await t.test('in the first download, text is text', async (t) => {
     const texts = ['=1+1', '10:30 AM', '1-Mar', '007', 'constructor', ''];
@@ -377,7 +360,7 @@ t.test('what the console reports', { skip: browserProgram().missing ?? false }, 
     await alert('at most 32,767 characters');
   });
 
-  await t.test('the flags that the page names read a download back', nightlyOnly, async (t) => {
+  await t.test('the flags that the page names read a download back', async (t) => {
     const query =
       "SELECT 'Ann' AS a, x'00ff' AS b UNION ALL SELECT '', x'01' UNION ALL SELECT NULL, NULL";
     await run(page, query, '3 rows');
@@ -417,7 +400,7 @@ t.test('what the console reports', { skip: browserProgram().missing ?? false }, 
     t.equal(await stored(), 'mine');
   });
 
-  await t.test('Activity shows the import of a file', nightlyOnly, async (t) => {
+  await t.test('Activity shows the import of a file', async (t) => {
     const response = await fetch(`http://${leader.address}/v1/namespaces/shop/file`);
     const file = Buffer.from(await response.arrayBuffer());
     await goTo(page, 'activity');
@@ -437,7 +420,7 @@ t.test('what the console reports', { skip: browserProgram().missing ?? false }, 
     t.pass();
   });
 
-  await t.test('a size is shown in the unit of max-size', nightlyOnly, async (t) => {
+  await t.test('a size is shown in the unit of max-size', async (t) => {
     await ask('/imported', 'POST', 'CREATE TABLE big AS SELECT zeroblob(1000000)');
     await ask('/v1/namespaces/imported/settings', 'POST', '{"max-size":"1MB"}');
     const { sizeBytes } = await ask('/v1/namespaces/imported/stats');
@@ -446,40 +429,36 @@ t.test('what the console reports', { skip: browserProgram().missing ?? false }, 
     t.match(await page.locator('.usage').innerText(), new RegExp(`Size\\s+${sizeBytes / 1024} kB`));
   });
 
-  await t.test(
-    'a replacement, a new member and a timeout are confirmed',
-    nightlyOnly,
-    async (t) => {
-      await goTo(page, 'databases/shop');
-      await click(page, 'Import…');
-      const empty = { name: 'a.db', mimeType: 'application/vnd.sqlite3', buffer: Buffer.alloc(0) };
-      await dialog.getByLabel('File', { exact: true }).setInputFiles(empty);
-      await dialog.getByLabel('name to confirm').fill('shops');
-      await click(page, 'Replace');
-      await alert('That is not its name.');
-      await click(page, 'Cancel');
+  await t.test('a replacement, a new member and a timeout are confirmed', async (t) => {
+    await goTo(page, 'databases/shop');
+    await click(page, 'Import…');
+    const empty = { name: 'a.db', mimeType: 'application/vnd.sqlite3', buffer: Buffer.alloc(0) };
+    await dialog.getByLabel('File', { exact: true }).setInputFiles(empty);
+    await dialog.getByLabel('name to confirm').fill('shops');
+    await click(page, 'Replace');
+    await alert('That is not its name.');
+    await click(page, 'Cancel');
 
-      await goTo(page, 'members');
-      await page.getByLabel('ID', { exact: true }).fill('9');
-      await page.getByLabel('Address').fill('nonsense');
-      await click(page, 'Add…');
-      await click(page, 'Add server');
-      await alert('a host and a port');
-      await click(page, 'Cancel');
-      t.equal((await cluster.status(leader)).servers.length, 3);
+    await goTo(page, 'members');
+    await page.getByLabel('ID', { exact: true }).fill('9');
+    await page.getByLabel('Address').fill('nonsense');
+    await click(page, 'Add…');
+    await click(page, 'Add server');
+    await alert('a host and a port');
+    await click(page, 'Cancel');
+    t.equal((await cluster.status(leader)).servers.length, 3);
 
-      await goTo(page, 'server');
-      await page.getByTitle('Change busy-timeout').getByText('5000 ms').click();
-      await dialog.getByLabel('Value').fill('7');
-      await click(page, 'Save');
-      await alert('Add a unit');
-      await dialog.getByLabel('Value').fill('7 s');
-      await click(page, 'Save');
-      await page.getByTitle('Change busy-timeout').getByText('7000 ms').waitFor();
-    },
-  );
+    await goTo(page, 'server');
+    await page.getByTitle('Change busy-timeout').getByText('5000 ms').click();
+    await dialog.getByLabel('Value').fill('7');
+    await click(page, 'Save');
+    await alert('Add a unit');
+    await dialog.getByLabel('Value').fill('7 s');
+    await click(page, 'Save');
+    await page.getByTitle('Change busy-timeout').getByText('7000 ms').waitFor();
+  });
 
-  await t.test('a taken name and a suspension are explained', nightlyOnly, async (t) => {
+  await t.test('a taken name and a suspension are explained', async (t) => {
     t.teardown(() => set('access', 'default'));
     await set('access', 'read-only');
     await run(
@@ -505,56 +484,48 @@ t.test('what the console reports', { skip: browserProgram().missing ?? false }, 
     );
   });
 
-  await t.test(
-    'after a failover during a write, the page tells what is known',
-    nightlyOnly,
-    async (t) => {
-      const insert = 'INSERT INTO items (v)';
-      const endless = 'SELECT count(*) FROM generate_series(1, 1e18)';
-      await type(
-        page,
-        `${insert} VALUES ('before');\n${insert} ${endless};\n${insert} VALUES ('after')`,
-      );
-      await click(page, 'Run');
-      await until(
-        async () =>
-          (await cluster.status(leader)).statements.some(({ sql }) => sql?.includes(endless)),
-        () => 'the second write is running',
-      );
-      await cluster.kill([leader]);
-      await alert(/line 2: the leader was lost.*may or may not have happened/);
-      await page.getByText('Line 1: 1 row changed. Committed.').waitFor();
-      await click(page, 'Run');
-      await dialog.getByText('may or may not have been committed').waitFor();
-      await click(page, 'Cancel');
-      await run(page, `${insert} VALUES ('next')`, /^1 row changed. Committed./);
-      t.equal(await stored(), 'old,before,next');
-      await cluster.start(leader);
-    },
-  );
+  await t.test('after a failover during a write, the page tells what is known', async (t) => {
+    const insert = 'INSERT INTO items (v)';
+    const endless = 'SELECT count(*) FROM generate_series(1, 1e18)';
+    await type(
+      page,
+      `${insert} VALUES ('before');\n${insert} ${endless};\n${insert} VALUES ('after')`,
+    );
+    await click(page, 'Run');
+    await until(
+      async () =>
+        (await cluster.status(leader)).statements.some(({ sql }) => sql?.includes(endless)),
+      () => 'the second write is running',
+    );
+    await cluster.kill([leader]);
+    await alert(/line 2: the leader was lost.*may or may not have happened/);
+    await page.getByText('Line 1: 1 row changed. Committed.').waitFor();
+    await click(page, 'Run');
+    await dialog.getByText('may or may not have been committed').waitFor();
+    await click(page, 'Cancel');
+    await run(page, `${insert} VALUES ('next')`, /^1 row changed. Committed./);
+    t.equal(await stored(), 'old,before,next');
+    await cluster.start(leader);
+  });
 
-  await t.test(
-    'a dead server links to the others, and Save works when it returns',
-    nightlyOnly,
-    async (t) => {
-      await goTo(page, 'databases/shop/items');
-      await click(page, 'Edit row 1');
-      await dialog.getByLabel('v', { exact: true }).fill('saved');
-      await cluster.kill([follower]);
-      await click(page, 'Save');
-      await alert('outcome is unknown');
-      const links = page.locator('main > .notice a');
-      await links.first().waitFor();
-      const others = cluster.addresses.filter((address) => address !== follower.address);
-      t.strictSame((await links.allInnerTexts()).sort(), others.sort());
-      await cluster.start(follower);
-      await click(page, 'Save');
-      await dialog.waitFor({ state: 'detached' });
-      t.equal(await stored(), 'saved');
-    },
-  );
+  await t.test('a dead server links to the others, and Save works when it returns', async (t) => {
+    await goTo(page, 'databases/shop/items');
+    await click(page, 'Edit row 1');
+    await dialog.getByLabel('v', { exact: true }).fill('saved');
+    await cluster.kill([follower]);
+    await click(page, 'Save');
+    await alert('outcome is unknown');
+    const links = page.locator('main > .notice a');
+    await links.first().waitFor();
+    const others = cluster.addresses.filter((address) => address !== follower.address);
+    t.strictSame((await links.allInnerTexts()).sort(), others.sort());
+    await cluster.start(follower);
+    await click(page, 'Save');
+    await dialog.waitFor({ state: 'detached' });
+    t.equal(await stored(), 'saved');
+  });
 
-  await t.test('Backups does not say that a dead server is writing', nightlyOnly, async (t) => {
+  await t.test('Backups does not say that a dead server is writing', async (t) => {
     await goTo(page, 'backups');
     const sentence = await page.getByText(/\d is writing it/).innerText();
     const writer = cluster.at(/(\S+) is writing it/.exec(sentence)?.[1] ?? '');

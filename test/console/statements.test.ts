@@ -8,7 +8,6 @@ import { dialWithNode } from '../../src/wire/socket.ts';
 import { shopRows, shopSchema } from '../statistics/explain/shop.ts';
 import { browserProgram } from '../suites/interop/tools.ts';
 import { browserFor } from '../support/browser.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { suspend } from '../support/suspend.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 
@@ -70,7 +69,7 @@ t.test('statements in the console', { skip: browserProgram().missing ?? false },
     await page.keyboard.press('Escape');
   });
 
-  await t.test('the table and the details fit on a phone', nightlyOnly, async (t) => {
+  await t.test('the table and the details fit on a phone', async (t) => {
     await page.setViewportSize({ width: 360, height: 740 });
     await firstRow(scan).click();
     await dialog.getByText('No index is suggested').waitFor();
@@ -79,7 +78,7 @@ t.test('statements in the console', { skip: browserProgram().missing ?? false },
     await page.setViewportSize({ width: 1280, height: 720 });
   });
 
-  await t.test("the console's own queries are not counted", nightlyOnly, async (t) => {
+  await t.test("the console's own queries are not counted", async (t) => {
     await page.evaluate("location.hash = '#/databases/shop'");
     await page.getByRole('cell', { name: '4,000' }).waitFor();
     const response = await fetch(`http://${follower.address}/api/statements`);
@@ -87,37 +86,33 @@ t.test('statements in the console', { skip: browserProgram().missing ?? false },
     t.equal(statements.length, 4, 'three queries and CREATE INDEX', { statements });
   });
 
-  await t.test(
-    'events are sentences, and an outlier is off the latency scale',
-    nightlyOnly,
-    async (t) => {
-      await page.route('**/api/history', async (route) => {
-        const calm = { perSecond: 9, medianMs: 1, p99Ms: 2 };
-        const phases = { waiting: 0, running: 1, replicating: 0, sending: 0 };
-        const json = Array.from({ length: 100 }, (_, i) => ({
-          at: Date.now() - (100 - i) * 1000,
-          rates: {
-            busy: 0,
-            phases,
-            reads: calm,
-            writes: { ...calm, p99Ms: i === 50 ? 90_000 : 2 },
-          },
-        }));
-        await route.fulfill({ json });
-      });
-      await page.goto(`http://${leader.address}/`);
-      await page.getByText(/^off the scale: 90 s at \d/).waitFor();
-      const events = page.locator('.events li span');
-      await events
-        .getByText(/^Server \d became a voter/)
-        .first()
-        .waitFor();
-      for (const text of await events.allInnerTexts()) {
-        t.match(text, /^[A-Z].*\.$/);
-        t.notMatch(text, /undefined|NaN/);
-      }
-    },
-  );
+  await t.test('events are sentences, and an outlier is off the latency scale', async (t) => {
+    await page.route('**/api/history', async (route) => {
+      const calm = { perSecond: 9, medianMs: 1, p99Ms: 2 };
+      const phases = { waiting: 0, running: 1, replicating: 0, sending: 0 };
+      const json = Array.from({ length: 100 }, (_, i) => ({
+        at: Date.now() - (100 - i) * 1000,
+        rates: {
+          busy: 0,
+          phases,
+          reads: calm,
+          writes: { ...calm, p99Ms: i === 50 ? 90_000 : 2 },
+        },
+      }));
+      await route.fulfill({ json });
+    });
+    await page.goto(`http://${leader.address}/`);
+    await page.getByText(/^off the scale: 90 s at \d/).waitFor();
+    const events = page.locator('.events li span');
+    await events
+      .getByText(/^Server \d became a voter/)
+      .first()
+      .waitFor();
+    for (const text of await events.allInnerTexts()) {
+      t.match(text, /^[A-Z].*\.$/);
+      t.notMatch(text, /undefined|NaN/);
+    }
+  });
 
   await t.test('Activity shows that an import blocks a write', async (t) => {
     const { address } = leader;
@@ -153,7 +148,7 @@ t.test('statements in the console', { skip: browserProgram().missing ?? false },
     t.equal((await written).status, 200);
   });
 
-  await t.test('it says which member did not respond', nightlyOnly, async () => {
+  await t.test('it says which member did not respond', async () => {
     await other.process.kill();
     await page.evaluate("location.hash = '#/activity'");
     await page.getByText(`The statements that ran on ${other.address} are missing`).waitFor();

@@ -7,7 +7,6 @@ import { browserProgram } from '../suites/interop/tools.ts';
 import { browserFor } from '../support/browser.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { contentOfFile, sqlite } from '../support/native-sqlite.ts';
-import { isNightly, nightlyOnly } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 
@@ -20,8 +19,7 @@ t.test(
   'tables and databases in the console',
   { skip: browserProgram().missing ?? false },
   async (t) => {
-    // Only tests of the nightly run need a cluster.
-    const cluster = await TestCluster.of(t, isNightly ? 3 : 1);
+    const cluster = await TestCluster.of(t, 3);
     const leader = await cluster.leader();
     const follower = cluster.nodes.find((node) => node !== leader) ?? leader;
     const database = await connect({ servers: cluster.addresses, database: 'shop' });
@@ -190,38 +188,34 @@ t.test(
       );
     });
 
-    await t.test(
-      'Add and Edit refuse the same input, unless its type is chosen',
-      nightlyOnly,
-      async (t) => {
-        await database.exec(`CREATE TABLE prices (price REAL, amount INT, total DECIMAL(9, 2));
+    await t.test('Add and Edit refuse the same input, unless its type is chosen', async (t) => {
+      await database.exec(`CREATE TABLE prices (price REAL, amount INT, total DECIMAL(9, 2));
         INSERT INTO prices VALUES (2.5, 1, 3), (NULL, NULL, NULL)`);
-        await goTo('databases', 'shop', 'prices');
-        await shows('2.5|1|3');
-        for (const [opener, action] of [
-          ['Add row', 'Add'],
-          ['Edit row 1', 'Save'],
-          ['Edit row 2', 'Save'],
-        ]) {
-          await click(opener);
-          for (const column of ['price', 'amount', 'total']) {
-            await field(column).fill('1,5');
-            await click(action);
-            await page.getByRole('alert').getByText(`${column}: This is not a`).waitFor();
-            await field(column).fill(column === 'total' ? '1.5' : '7');
-          }
-          await finish(action);
+      await goTo('databases', 'shop', 'prices');
+      await shows('2.5|1|3');
+      for (const [opener, action] of [
+        ['Add row', 'Add'],
+        ['Edit row 1', 'Save'],
+        ['Edit row 2', 'Save'],
+      ]) {
+        await click(opener);
+        for (const column of ['price', 'amount', 'total']) {
+          await field(column).fill('1,5');
+          await click(action);
+          await page.getByRole('alert').getByText(`${column}: This is not a`).waitFor();
+          await field(column).fill(column === 'total' ? '1.5' : '7');
         }
-        await shows('7.0|7|1.5', '7.0|7|1.5', '7.0|7|1.5');
-        await click('Add row');
-        await field('Type of price').selectOption('text');
-        await field('price').fill('1,5');
-        await finish('Add');
-        t.equal(await inSql('SELECT price FROM prices WHERE rowid = 4'), '1,5');
-      },
-    );
+        await finish(action);
+      }
+      await shows('7.0|7|1.5', '7.0|7|1.5', '7.0|7|1.5');
+      await click('Add row');
+      await field('Type of price').selectOption('text');
+      await field('price').fill('1,5');
+      await finish('Add');
+      t.equal(await inSql('SELECT price FROM prices WHERE rowid = 4'), '1,5');
+    });
 
-    await t.test('Escape asks before it discards edits', nightlyOnly, async (t) => {
+    await t.test('Escape asks before it discards edits', async (t) => {
       const question = page.getByRole('dialog', { name: 'Discard your changes?' });
       await click('Edit row 1');
       await field('price').press('Escape');
@@ -242,38 +236,34 @@ t.test(
       t.equal(await inSql('SELECT price FROM prices WHERE rowid = 1'), 7);
     });
 
-    await t.test(
-      'Add and Edit say when a column would change the typed digits',
-      nightlyOnly,
-      async (t) => {
-        await database.exec(`CREATE TABLE codes (untyped, code STRING, id UUID);
+    await t.test('Add and Edit say when a column would change the typed digits', async (t) => {
+      await database.exec(`CREATE TABLE codes (untyped, code STRING, id UUID);
         CREATE TABLE anything (v ANY) STRICT`);
-        await goTo('databases', 'shop', 'codes');
-        const warnings = () => page.getByRole('dialog').getByRole('status').allTextContents();
-        const long = '0.12345678901234567890123';
-        await click('Add row');
-        await field('untyped').fill(long);
-        await field('code').fill('007');
-        await field('id').fill('12345678901234567890123');
-        t.match(await warnings(), [/stored as 7, because/, /stored as 1\.2345678901234568e\+22,/]);
-        await finish('Add');
-        t.equal(await inSql("SELECT untyped || ' ' || code FROM codes"), `${long} 7`);
-        await click('Edit row 1');
-        await field('code').fill('008');
-        t.strictSame(await warnings(), ['This will be stored as 8.']);
-        await finish('Save');
+      await goTo('databases', 'shop', 'codes');
+      const warnings = () => page.getByRole('dialog').getByRole('status').allTextContents();
+      const long = '0.12345678901234567890123';
+      await click('Add row');
+      await field('untyped').fill(long);
+      await field('code').fill('007');
+      await field('id').fill('12345678901234567890123');
+      t.match(await warnings(), [/stored as 7, because/, /stored as 1\.2345678901234568e\+22,/]);
+      await finish('Add');
+      t.equal(await inSql("SELECT untyped || ' ' || code FROM codes"), `${long} 7`);
+      await click('Edit row 1');
+      await field('code').fill('008');
+      t.strictSame(await warnings(), ['This will be stored as 8.']);
+      await finish('Save');
 
-        await goTo('databases', 'shop', 'anything');
-        await page.getByText('There are no rows yet.').waitFor();
-        await click('Add row');
-        await field('v').fill('007');
-        t.strictSame(await warnings(), []);
-        await finish('Add');
-        t.equal(await inSql('SELECT v FROM anything'), '007');
-      },
-    );
+      await goTo('databases', 'shop', 'anything');
+      await page.getByText('There are no rows yet.').waitFor();
+      await click('Add row');
+      await field('v').fill('007');
+      t.strictSame(await warnings(), []);
+      await finish('Add');
+      t.equal(await inSql('SELECT v FROM anything'), '007');
+    });
 
-    await t.test('editing text preserves its line endings', nightlyOnly, async (t) => {
+    await t.test('editing text preserves its line endings', async (t) => {
       await database.exec(`CREATE TABLE lines (body TEXT);
         INSERT INTO lines VALUES ('a' || char(13, 10) || 'b' || char(10) || 'c' || char(13) || 'd')`);
       await goTo('databases', 'shop', 'lines');
@@ -286,35 +276,30 @@ t.test(
       t.equal(await inSql('SELECT body FROM lines'), 'x\nya\r\nb\nc\rdz');
     });
 
-    await t.test(
-      'search ignores case in any alphabet, and has no wildcards',
-      nightlyOnly,
-      async () => {
-        await database.exec(`CREATE TABLE words (word);
+    await t.test('search ignores case in any alphabet, and has no wildcards', async () => {
+      await database.exec(`CREATE TABLE words (word);
         INSERT INTO words VALUES ('Äpfel'), ('МОСКВА'), ('οδός'), ('İstanbul'), ('a*[b]?'), ('axb'),
           ('x' || char(0) || 'Tail'), (1234), (NULL)`);
-        await goTo('databases', 'shop', 'words');
-        for (const [search, found] of [
-          ['äPF', 'Äpfel'],
-          ['москва', 'МОСКВА'],
-          ['ΟΔΌΣ', 'οδός'],
-          ['istanbul', 'İstanbul'],
-          ['A*', 'a*[b]?'],
-          ['tail', 'x␀Tail'],
-          ['[B]?', 'a*[b]?'],
-          ['23', '1234'],
-          ['İS', 'İstanbul'],
-        ]) {
-          await page.getByLabel('Search all columns').fill(search);
-          await shows(found);
-          await page.getByText('1–1 of 1', { exact: true }).waitFor();
-        }
-      },
-    );
+      await goTo('databases', 'shop', 'words');
+      for (const [search, found] of [
+        ['äPF', 'Äpfel'],
+        ['москва', 'МОСКВА'],
+        ['ΟΔΌΣ', 'οδός'],
+        ['istanbul', 'İstanbul'],
+        ['A*', 'a*[b]?'],
+        ['tail', 'x␀Tail'],
+        ['[B]?', 'a*[b]?'],
+        ['23', '1234'],
+        ['İS', 'İstanbul'],
+      ]) {
+        await page.getByLabel('Search all columns').fill(search);
+        await shows(found);
+        await page.getByText('1–1 of 1', { exact: true }).waitFor();
+      }
+    });
 
     await t.test(
       'a big table has an exact count and a last page, and confirms a new row',
-      nightlyOnly,
       async (t) => {
         await database.exec(`CREATE TABLE big (id INTEGER PRIMARY KEY, n);
         INSERT INTO big SELECT value, -value FROM generate_series(1, 12345)`);
@@ -340,25 +325,21 @@ t.test(
       },
     );
 
-    await t.test(
-      'a new row is confirmed by its key, and an ignored one is not',
-      nightlyOnly,
-      async () => {
-        await database.exec(`CREATE TABLE pairs (a TEXT, b INT DEFAULT 2,
+    await t.test('a new row is confirmed by its key, and an ignored one is not', async () => {
+      await database.exec(`CREATE TABLE pairs (a TEXT, b INT DEFAULT 2,
         PRIMARY KEY (b, a) ON CONFLICT IGNORE) WITHOUT ROWID`);
-        await goTo('databases', 'shop', 'pairs');
-        await page.getByText('There are no rows yet.').waitFor();
-        for (const outcome of ['Added a row with a x, b 2.', 'ignored this change']) {
-          await click('Add row');
-          await field('a').fill('x');
-          await click('Add');
-          await page.getByText(outcome).waitFor();
-        }
-        await finish('Cancel');
-      },
-    );
+      await goTo('databases', 'shop', 'pairs');
+      await page.getByText('There are no rows yet.').waitFor();
+      for (const outcome of ['Added a row with a x, b 2.', 'ignored this change']) {
+        await click('Add row');
+        await field('a').fill('x');
+        await click('Add');
+        await page.getByText(outcome).waitFor();
+      }
+      await finish('Cancel');
+    });
 
-    await t.test('shadow tables are folded under their virtual table', nightlyOnly, async (t) => {
+    await t.test('shadow tables are folded under their virtual table', async (t) => {
       await database.exec(`CREATE VIRTUAL TABLE my_docs USING fts5(body);
         CREATE TABLE my_docs_archive (body);
         CREATE VIEW broken AS SELECT * FROM missing`);
@@ -383,23 +364,19 @@ t.test(
       await finish('Cancel');
     });
 
-    await t.test(
-      'a view, and a viewer who may only read, get no editor',
-      nightlyOnly,
-      async (t) => {
-        await goTo('databases', 'shop', 'few');
-        await page.getByText('Views are read-only.').waitFor();
-        const json = { name: 'reader', mayChange: false, mayCreate: false, mayWrite: false };
-        await page.route('**/api/me?*', (route) => route.fulfill({ json }));
-        await goTo('databases', 'shop', 'orders');
-        await page.getByText('You have read-only access.').waitFor();
-        await click('View row 1');
-        t.notOk(await field('item').isEditable());
-        t.equal(await page.getByRole('button', { name: /^(Add row|Save|Delete)$/ }).count(), 0);
-        await finish('Close');
-        await page.unroute('**/api/me?*');
-      },
-    );
+    await t.test('a view, and a viewer who may only read, get no editor', async (t) => {
+      await goTo('databases', 'shop', 'few');
+      await page.getByText('Views are read-only.').waitFor();
+      const json = { name: 'reader', mayChange: false, mayCreate: false, mayWrite: false };
+      await page.route('**/api/me?*', (route) => route.fulfill({ json }));
+      await goTo('databases', 'shop', 'orders');
+      await page.getByText('You have read-only access.').waitFor();
+      await click('View row 1');
+      t.notOk(await field('item').isEditable());
+      t.equal(await page.getByRole('button', { name: /^(Add row|Save|Delete)$/ }).count(), 0);
+      await finish('Close');
+      await page.unroute('**/api/me?*');
+    });
 
     await t.test('a database is created, imported and downloaded, and its URLs work', async (t) => {
       const file = join(await temporaryDirectory(t), 'my notes.sqlite');
@@ -449,20 +426,16 @@ t.test(
       await finish('Close');
     });
 
-    await t.test(
-      'the grid says when it is not current, and recovers by itself',
-      nightlyOnly,
-      async () => {
-        await goTo('databases', 'shop', 'orders');
-        await shows('1|mine|5.0|10.0');
-        await follower.process.kill();
-        await page.getByText('Not current').waitFor();
-        await database.exec('DELETE FROM orders WHERE id = 1');
-        await cluster.start(follower);
-        await shows('3|item 3|3|6');
-        await page.getByText('Live', { exact: true }).waitFor();
-      },
-    );
+    await t.test('the grid says when it is not current, and recovers by itself', async () => {
+      await goTo('databases', 'shop', 'orders');
+      await shows('1|mine|5.0|10.0');
+      await follower.process.kill();
+      await page.getByText('Not current').waitFor();
+      await database.exec('DELETE FROM orders WHERE id = 1');
+      await cluster.start(follower);
+      await shows('3|item 3|3|6');
+      await page.getByText('Live', { exact: true }).waitFor();
+    });
 
     await t.test('missing heartbeats end "Live", and the next one restores it', async (t) => {
       // Open a page whose clock the test controls, and whose live-query stream the test can silence
@@ -490,7 +463,6 @@ t.test(
 
     await t.test(
       'lost servers are listed as conditions, and nothing is live without a leader',
-      nightlyOnly,
       async (t) => {
         const [first, second] = cluster.nodes.filter((node) => node !== follower);
         const conditions = page.getByRole('list', { name: 'Conditions' });

@@ -6,7 +6,6 @@ import type { ServerSettings } from '../../src/embedded/index.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { packageModule } from '../support/embedded.ts';
 import { freePort } from '../support/server-process.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 const { startServer } = await packageModule('server');
@@ -49,7 +48,7 @@ t.test('an application talks to its own server without a socket', async (t) => {
   t.equal(sockets, 0);
 });
 
-t.test('it fails over to the other servers when its own has ended', nightlyOnly, async (t) => {
+t.test('it fails over to the other servers when its own has ended', async (t) => {
   const all = await Promise.all([1, 2, 3].map(() => settingsFor(t)));
   const cluster = all.map(({ address }) => address);
   const servers = await Promise.all(all.map((own) => startServer({ ...own, cluster })));

@@ -8,7 +8,6 @@ import type { LogLine } from '../../src/embedded/index.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { packageModule } from '../support/embedded.ts';
 import { freePort } from '../support/server-process.ts';
-import { nightlyOnly } from '../support/settings.ts';
 
 const { startServer } = await packageModule('server');
 
@@ -57,7 +56,7 @@ t.test('a wrong setting is an error that names it', async (t) => {
   await t.rejects(startServer(misspelt), { message: /^"dataDirectory" is not a setting/ });
 });
 
-t.test('a start that is given up leaves the data directory free', nightlyOnly, async (t) => {
+t.test('a start that is given up leaves the data directory free', async (t) => {
   const missingPort = await freePort();
   const [own, missing] = [`127.0.0.1:${await freePort()}`, `127.0.0.1:${missingPort}`];
   const dataDir = await temporaryDirectory(t);
@@ -79,7 +78,7 @@ t.test('a start that is given up leaves the data directory free', nightlyOnly, a
   await server.stop();
 });
 
-t.test('a server that fails tells the application, which continues', nightlyOnly, async (t) => {
+t.test('a server that fails tells the application, which continues', async (t) => {
   const settings = {
     address: `127.0.0.1:${await freePort()}`,
     dataDir: await temporaryDirectory(t),

@@ -22,7 +22,6 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { lastingPort } from '../support/ports.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { fill, smallFileSystem } from '../support/small-file-system.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
@@ -184,33 +183,29 @@ t.test('a first copy has no deleted values', async (t) => {
   await assertEqualsDump(t, servers, path);
 });
 
-t.test(
-  'a reader that stays in a transaction keeps its snapshot, and is reported',
-  nightlyOnly,
-  async (t) => {
-    const { database, path } = await fresh(t);
-    const follower = await startFollowing(t, servers, path);
-    const read = openReader(t, path);
-    t.equal(await read('BEGIN; SELECT count(*) FROM notes'), '1');
-    await database.exec(manyRows(17_000));
-    await untilLogged(follower, /warning: the WAL has \d+ MB/);
-    t.equal(sqlite(`file:${path}?mode=ro`, 'SELECT count(*) FROM notes'), '17001\n');
-    t.equal(await read('SELECT count(*) FROM notes'), '1');
-    t.equal(await read('COMMIT; SELECT count(*) FROM notes'), '17001');
-    await untilLogged(follower, /the WAL is small again/);
-    t.ok(statSync(`${path}-wal`).size < 10e6);
+t.test('a reader that stays in a transaction keeps its snapshot, and is reported', async (t) => {
+  const { database, path } = await fresh(t);
+  const follower = await startFollowing(t, servers, path);
+  const read = openReader(t, path);
+  t.equal(await read('BEGIN; SELECT count(*) FROM notes'), '1');
+  await database.exec(manyRows(17_000));
+  await untilLogged(follower, /warning: the WAL has \d+ MB/);
+  t.equal(sqlite(`file:${path}?mode=ro`, 'SELECT count(*) FROM notes'), '17001\n');
+  t.equal(await read('SELECT count(*) FROM notes'), '1');
+  t.equal(await read('COMMIT; SELECT count(*) FROM notes'), '17001');
+  await untilLogged(follower, /the WAL is small again/);
+  t.ok(statSync(`${path}-wal`).size < 10e6);
 
-    const slow = connect(server.port, '127.0.0.1').on('error', () => {});
-    t.teardown(() => void slow.destroy());
-    slow.write('GET /db/app/pages HTTP/1.0\r\n\r\n');
-    await once(slow, 'readable');
-    await follower.stop();
-    await until(
-      async () => !(await command('sessions')).out.includes('follow'),
-      () => 'the server gives up on a client that reads nothing',
-    );
-  },
-);
+  const slow = connect(server.port, '127.0.0.1').on('error', () => {});
+  t.teardown(() => void slow.destroy());
+  slow.write('GET /db/app/pages HTTP/1.0\r\n\r\n');
+  await once(slow, 'readable');
+  await follower.stop();
+  await until(
+    async () => !(await command('sessions')).out.includes('follow'),
+    () => 'the server gives up on a client that reads nothing',
+  );
+});
 
 t.test('a full disk leaves a committed state', async (t) => {
   const directory = await smallFileSystem(t, 4);
@@ -232,7 +227,7 @@ t.test('a full disk leaves a committed state', async (t) => {
   await assertEqualsDump(t, servers, path);
 });
 
-t.test('a server that was rolled back replaces what it no longer has', nightlyOnly, async (t) => {
+t.test('a server that was rolled back replaces what it no longer has', async (t) => {
   const base = await temporaryDirectory(t);
   const place = { directory: join(base, 'data'), port: await lastingPort() };
   const path = join(base, 'app.db');
@@ -253,7 +248,7 @@ t.test('a server that was rolled back replaces what it no longer has', nightlyOn
   await assertEqualsDump(t, [only.address], path);
 });
 
-t.test('a rolling restart and an outage need no second copy', nightlyOnly, async (t) => {
+t.test('a rolling restart and an outage need no second copy', async (t) => {
   const cluster = await TestCluster.of(t, 3, ['--snapshot-threshold', '8']);
   const database = await clientOf(t, cluster.addresses);
   await database.exec('CREATE TABLE notes (text)');

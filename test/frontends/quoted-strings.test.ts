@@ -135,7 +135,7 @@ t.test("C dqlite's drivers keep its rule, and share no compiled statement", asyn
   }
 });
 
-t.test('the setting overrides both rules, also for compiled statements', nightlyOnly, async (t) => {
+t.test('the setting overrides both rules, also for compiled statements', async (t) => {
   await csv(leader, 'set', users);
   const send = await driver(t, leader, 'set');
   const database = await connect(`dqlite://${leader.address}/set`);
@@ -159,39 +159,31 @@ t.test('the setting overrides both rules, also for compiled statements', nightly
   t.match(await send(request.exec(0)), unknown);
 });
 
-t.test(
-  'a pragma overrides the rule for its connection, on every thread',
-  nightlyOnly,
-  async (t) => {
-    for (const server of [leader, follower]) {
-      const stream = new LibsqlStream(`http://${server.address}/app`);
-      const rule = async () =>
-        (await stream.execute('PRAGMA double_quoted_strings')).rows[0][0].value;
-      t.equal(await rule(), 'off');
-      await stream.execute('PRAGMA double_quoted_strings = on');
-      t.equal(await rule(), 'on');
-      for (const sql of [typo, slowTypo]) {
-        t.match(await stream.execute(sql), { rows: [[{ value: 'emial' }]] });
-        t.match(await csv(server, 'app', sql), unknown);
-      }
-      await stream.execute('PRAGMA double_quoted_strings = default');
-      for (const sql of [typo, slowTypo]) t.match(await stream.execute(sql), { message: unknown });
-      await stream.send({ type: 'close' });
+t.test('a pragma overrides the rule for its connection, on every thread', async (t) => {
+  for (const server of [leader, follower]) {
+    const stream = new LibsqlStream(`http://${server.address}/app`);
+    const rule = async () =>
+      (await stream.execute('PRAGMA double_quoted_strings')).rows[0][0].value;
+    t.equal(await rule(), 'off');
+    await stream.execute('PRAGMA double_quoted_strings = on');
+    t.equal(await rule(), 'on');
+    for (const sql of [typo, slowTypo]) {
+      t.match(await stream.execute(sql), { rows: [[{ value: 'emial' }]] });
+      t.match(await csv(server, 'app', sql), unknown);
     }
-  },
-);
+    await stream.execute('PRAGMA double_quoted_strings = default');
+    for (const sql of [typo, slowTypo]) t.match(await stream.execute(sql), { message: unknown });
+    await stream.send({ type: 'close' });
+  }
+});
 
-t.test(
-  '--no-double-quoted-strings applies to every driver, and imported views work',
-  nightlyOnly,
-  async (t) => {
-    const strict = await daemonFor(t, ['--no-double-quoted-strings']);
-    await csv(strict, 'app', users);
-    t.match(await (await driver(t, strict, 'app'))(request.querySql(typo)), unknown);
-    await run(strict, 'import', 'old', fileWith(await temporaryDirectory(t), 'old', withView));
-    t.equal(await csv(strict, 'old', 'SELECT * FROM todo'), 'id\n1\n');
-  },
-);
+t.test('--no-double-quoted-strings applies to every driver, and imported views work', async (t) => {
+  const strict = await daemonFor(t, ['--no-double-quoted-strings']);
+  await csv(strict, 'app', users);
+  t.match(await (await driver(t, strict, 'app'))(request.querySql(typo)), unknown);
+  await run(strict, 'import', 'old', fileWith(await temporaryDirectory(t), 'old', withView));
+  t.equal(await csv(strict, 'old', 'SELECT * FROM todo'), 'id\n1\n');
+});
 
 t.test('an import gives the strings of views and triggers single quotes', async (t) => {
   const directory = await temporaryDirectory(t);
@@ -249,7 +241,7 @@ t.test('a copy and an unchecked import keep their views, and relax nothing', asy
   t.equal(await csv(follower, 'copy', 'SELECT * FROM todo'), 'id\n1\n');
 });
 
-t.test('a damaged schema does not end the server that checks it', nightlyOnly, async (t) => {
+t.test('a damaged schema does not end the server that checks it', async (t) => {
   const server = await daemonFor(t);
   const path = fileWith(await temporaryDirectory(t), 'damaged', withView);
   const sound = readFileSync(path);
@@ -265,25 +257,21 @@ t.test('a damaged schema does not end the server that checks it', nightlyOnly, a
   }
 });
 
-t.test(
-  'tables and indexes with such strings can be vacuumed and altered',
-  nightlyOnly,
-  async (t) => {
-    await run(leader, 'import', 'altered', fileWith(await temporaryDirectory(t), 'old', checked));
-    for (const sql of [
-      'VACUUM',
-      'ALTER TABLE tasks RENAME TO jobs',
-      'ALTER TABLE jobs ADD COLUMN more CHECK (more <> 0)',
-      'ALTER TABLE jobs ALTER COLUMN more TO more TEXT',
-      'BEGIN; ALTER TABLE jobs DROP COLUMN spare; COMMIT',
-    ]) {
-      t.match(await run(leader, 'sql', 'altered', sql), { code: 0 }, sql);
-    }
-    t.match(await csv(leader, 'altered', 'VACUUM; CREATE INDEX i ON jobs ("emial")'), unknown);
-  },
-);
+t.test('tables and indexes with such strings can be vacuumed and altered', async (t) => {
+  await run(leader, 'import', 'altered', fileWith(await temporaryDirectory(t), 'old', checked));
+  for (const sql of [
+    'VACUUM',
+    'ALTER TABLE tasks RENAME TO jobs',
+    'ALTER TABLE jobs ADD COLUMN more CHECK (more <> 0)',
+    'ALTER TABLE jobs ALTER COLUMN more TO more TEXT',
+    'BEGIN; ALTER TABLE jobs DROP COLUMN spare; COMMIT',
+  ]) {
+    t.match(await run(leader, 'sql', 'altered', sql), { code: 0 }, sql);
+  }
+  t.match(await csv(leader, 'altered', 'VACUUM; CREATE INDEX i ON jobs ("emial")'), unknown);
+});
 
-t.test('a dump reloads into a database that allows no such strings', nightlyOnly, async (t) => {
+t.test('a dump reloads into a database that allows no such strings', async (t) => {
   const directory = await temporaryDirectory(t);
   await run(leader, 'import', 'tables', fileWith(directory, 'tables', checked));
   await run(leader, 'import', 'trigger', fileWith(directory, 'old', withTrigger), '--skip-check');
@@ -308,7 +296,7 @@ t.test('a dump reloads into a database that allows no such strings', nightlyOnly
   }
 });
 
-t.test('a typo in a new view never turns the setting on', nightlyOnly, async (t) => {
+t.test('a typo in a new view never turns the setting on', async (t) => {
   const fresh = await TestCluster.of(t, 1);
   const [node] = fresh.nodes;
   await csv(node, 'app', `${users}; CREATE VIEW emails AS ${typo}`);
@@ -321,7 +309,7 @@ t.test('a typo in a new view never turns the setting on', nightlyOnly, async (t)
   t.equal(await settingOf(node, 'app'), 'auto');
 });
 
-t.test('only one leader reads the schemas of many databases', nightlyOnly, async (t) => {
+t.test('only one leader reads the schemas of many databases', async (t) => {
   const many = await TestCluster.of(t, 1);
   const [node] = many.nodes;
   await Promise.all(Array.from({ length: 101 }, (_, at) => csv(node, `app${at}`, users)));

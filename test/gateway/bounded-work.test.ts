@@ -5,7 +5,7 @@
  * are those that SQLite lists, so new ones are covered without being named here.
  */
 import t from 'tap';
-import { isInThisPart, nightlyOnly, numberSetting, sampleOf } from '../support/settings.ts';
+import { isInThisPart, numberSetting, sampleOf } from '../support/settings.ts';
 import { countedHarness } from './counted-harness.ts';
 
 t.setTimeout(1_800_000);
@@ -125,7 +125,7 @@ const fullText = `CREATE VIRTUAL TABLE texts USING fts5(a, prefix = '1 2');
   INSERT INTO texts VALUES (replace(printf('%.*c', 100000, 'x'), 'x', 'a '));
   INSERT INTO texts SELECT group_concat('w' || value, ' ') FROM generate_series(1, 100000) GROUP BY value % 20`;
 
-t.test('every module, in every place', nightlyOnly, async (t) => {
+t.test('every module, in every place', async (t) => {
   const { check, client, other, report, setUp } = await open();
   await setUp(fullText);
   // SQLite registers the modules for JSON and pragmas when they are first used.
@@ -283,7 +283,7 @@ t.test('an enormous join leaves the main thread, whatever compiles it', async (t
   report(t);
 });
 
-t.test('a schema is reloaded on the main thread, unless it is huge', nightlyOnly, async (t) => {
+t.test('a schema is reloaded on the main thread, unless it is huge', async (t) => {
   const { check, setUp } = await open();
   const select = 'SELECT n FROM times WHERE rowid = 1';
   for (let i = 0; i < 3; i++) await check('', select);

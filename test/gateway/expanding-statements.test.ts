@@ -2,7 +2,7 @@
 
 /** Work that SQLite does without calling the progress handler must not stay on the main thread. */
 import t from 'tap';
-import { nightlyOnly, sampleOf } from '../support/settings.ts';
+import { sampleOf } from '../support/settings.ts';
 import { Harness } from './harness.ts';
 
 const tooDeep = /^failure 1 the statement is nested too deeply.*expand to millions of terms/;
@@ -62,7 +62,7 @@ t.test('a transaction survives a huge join that is compiled during a step', asyn
   }
 });
 
-t.test('without SQL threads it is refused too', nightlyOnly, async (t) => {
+t.test('without SQL threads it is refused too', async (t) => {
   const { a } = await open({ moving: 'none' });
   t.match(await a.query(doubling(40)), tooDeep);
   t.equal(await a.query(doubling(16)), '65536');

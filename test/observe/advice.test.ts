@@ -13,7 +13,6 @@ import { daemonFor, program, startDaemon, temporaryDirectory } from '../support/
 import { InjectedDaemon, noStrace } from '../support/injected-daemon.ts';
 import { repeatStatements } from '../support/repeat-statements.ts';
 import { lastingPort } from '../support/server-process.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { TokenSigner } from '../support/tokens.ts';
 import { until } from '../support/until.ts';
@@ -49,54 +48,49 @@ const untilAdvised = (name: string) =>
   );
 const update = (client: number) => `UPDATE stock SET n = n + 1 WHERE id = ${client}`;
 const insert = 'INSERT INTO orders (n) VALUES (1)';
-const inBrowser = { skip: nightlyOnly.skip || (browserProgram().missing ?? false) };
-const withStrace = { skip: nightlyOnly.skip || noStrace };
+const inBrowser = { skip: browserProgram().missing ?? false };
+const withStrace = { skip: noStrace };
 
-t.test(
-  'the advice about the write lock ends when its commands have been run',
-  nightlyOnly,
-  async (t) => {
-    const name = "-bob's shop";
-    const load = await drive(t, name, (client) => ['BEGIN', insert, update(client), 'COMMIT']);
-    await untilAdvised(name);
-    const { out } = await dqlited(['status', ...local]);
-    const [first, second] = commandsIn(out);
-    t.match(commandsIn(out), [/ transactions concurrent$/, / ids reserved$/]);
-    t.match(out, /cost: .*must retry.+cost: ids may have gaps/s);
-    t.notMatch(out, allIsWell);
-    t.same(commandsIn((await dqlited(['statements', ...remote])).out), [first, second]);
-    t.same((await status()).conditions, [], 'no server is unhealthy');
-    t.equal((await ask(`http://${leader.address}/readyz`)).status, 200);
+t.test('the advice about the write lock ends when its commands have been run', async (t) => {
+  const name = "-bob's shop";
+  const load = await drive(t, name, (client) => ['BEGIN', insert, update(client), 'COMMIT']);
+  await untilAdvised(name);
+  const { out } = await dqlited(['status', ...local]);
+  const [first, second] = commandsIn(out);
+  t.match(commandsIn(out), [/ transactions concurrent$/, / ids reserved$/]);
+  t.match(out, /cost: .*must retry.+cost: ids may have gaps/s);
+  t.notMatch(out, allIsWell);
+  t.same(commandsIn((await dqlited(['statements', ...remote])).out), [first, second]);
+  t.same((await status()).conditions, [], 'no server is unhealthy');
+  t.equal((await ask(`http://${leader.address}/readyz`)).status, 200);
 
-    await t.test('the console shows it', inBrowser, async (t) => {
-      const browser = await browserFor(t);
-      const page = await browser.newPage();
-      page.setDefaultTimeout(90_000);
-      for (const path of ['activity', '']) {
-        await page.goto(`http://${follower.address}/#/${path}`);
-        await page.getByRole('heading', { name: path === '' ? 'Healthy' : 'Statements' }).waitFor();
-        const commands = page.getByRole('list', { name: 'Advice' }).locator('code');
-        const expected = second.replace(follower.address, leader.address);
-        t.equal(await commands.last().innerText(), expected);
-      }
-    });
+  await t.test('the console shows it', inBrowser, async (t) => {
+    const browser = await browserFor(t);
+    const page = await browser.newPage();
+    page.setDefaultTimeout(90_000);
+    for (const path of ['activity', '']) {
+      await page.goto(`http://${follower.address}/#/${path}`);
+      await page.getByRole('heading', { name: path === '' ? 'Healthy' : 'Statements' }).waitFor();
+      const commands = page.getByRole('list', { name: 'Advice' }).locator('code');
+      const expected = second.replace(follower.address, leader.address);
+      t.equal(await commands.last().innerText(), expected);
+    }
+  });
 
-    const run = (line: string) =>
-      promisify(execFile)('sh', ['-c', line.replace('dqlited', program)]);
-    await run(first);
-    t.same(commandsIn((await dqlited(['status', ...local])).out), [second]);
-    await run(second);
-    const rounds = load.rounds();
-    await until(
-      () => load.rounds() > rounds + 300,
-      () => 'the load continues',
-    );
-    t.equal(await adviceOn(name), undefined);
-    t.same(commandsIn((await dqlited(['statements', ...remote])).out), []);
-  },
-);
+  const run = (line: string) => promisify(execFile)('sh', ['-c', line.replace('dqlited', program)]);
+  await run(first);
+  t.same(commandsIn((await dqlited(['status', ...local])).out), [second]);
+  await run(second);
+  const rounds = load.rounds();
+  await until(
+    () => load.rounds() > rounds + 300,
+    () => 'the load continues',
+  );
+  t.equal(await adviceOn(name), undefined);
+  t.same(commandsIn((await dqlited(['statements', ...remote])).out), []);
+});
 
-t.test('only the settings that would help are suggested', nightlyOnly, async (t) => {
+t.test('only the settings that would help are suggested', async (t) => {
   const workloads = {
     updates: [(client) => ['BEGIN IMMEDIATE', update(client), 'COMMIT'], ['transactions']],
     ownIds: [
@@ -124,7 +118,7 @@ t.test('only the settings that would help are suggested', nightlyOnly, async (t)
   );
 });
 
-t.test('a workload that the lock does not limit gets no advice', nightlyOnly, async (t) => {
+t.test('a workload that the lock does not limit gets no advice', async (t) => {
   const long = `${insert.replace('VALUES (1)', 'SELECT sum(value) FROM generate_series(1, 20000)')}`;
   const loads = {
     autocommit: await drive(t, 'autocommit', () => [insert]),
@@ -221,27 +215,23 @@ t.test('the lag of a dead leader is unknown', async (t) => {
   t.same([dead(listed).lag ?? null, dead(listed).lastIndex ?? null], [null, null]);
 });
 
-t.test(
-  '`cluster add` succeeds although the leader promotes the server itself',
-  nightlyOnly,
-  async (t) => {
-    const small = await TestCluster.of(t, 1);
-    const servers = ['--servers', small.addresses.join()];
-    for (const [id, role] of [
-      [2, 'standby'],
-      [3, 'voter'],
-    ]) {
-      const server = await startDaemon({
-        directory: await temporaryDirectory(t),
-        id,
-        flags: ['--no-bootstrap'],
-      });
-      t.teardown(() => server.kill());
-      t.match(await dqlited(['cluster', 'add', String(id), server.address, role, ...servers]), {
-        code: 0,
-        err: `is now a ${role}`,
-      });
-    }
-    await small.untilRoles({ voter: 3 });
-  },
-);
+t.test('`cluster add` succeeds although the leader promotes the server itself', async (t) => {
+  const small = await TestCluster.of(t, 1);
+  const servers = ['--servers', small.addresses.join()];
+  for (const [id, role] of [
+    [2, 'standby'],
+    [3, 'voter'],
+  ]) {
+    const server = await startDaemon({
+      directory: await temporaryDirectory(t),
+      id,
+      flags: ['--no-bootstrap'],
+    });
+    t.teardown(() => server.kill());
+    t.match(await dqlited(['cluster', 'add', String(id), server.address, role, ...servers]), {
+      code: 0,
+      err: `is now a ${role}`,
+    });
+  }
+  await small.untilRoles({ voter: 3 });
+});

@@ -14,7 +14,6 @@ import { TestAuthority } from '../support/certificates.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 t.test('a follower that hears the leader but cannot connect to it is not ready', async (t) => {
@@ -50,7 +49,7 @@ t.test('a follower that hears the leader but cannot connect to it is not ready',
   await untilReadiness(/^ready/);
 });
 
-t.test('status names the step at which a member cannot be reached', nightlyOnly, async (t) => {
+t.test('status names the step at which a member cannot be reached', async (t) => {
   const ours = await TestAuthority.create(await temporaryDirectory(t));
   const theirs = await TestAuthority.create(await temporaryDirectory(t));
   const own = await ours.issue('own', true);

@@ -6,7 +6,7 @@ import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import t from 'tap';
 import { nodePackages } from '../suites/interop/tools.ts';
-import { nightlyOnly, sampleOf, textSetting } from '../support/settings.ts';
+import { sampleOf, textSetting } from '../support/settings.ts';
 import { required } from './application.ts';
 import { launcherFor } from './launcher.ts';
 
@@ -50,21 +50,17 @@ for (const [words, out] of sampleOf('BUN_COMMANDS', Object.entries(outputs), 2))
   });
 }
 
-t.test(
-  'a preload that opens the database is told a remedy, which works',
-  nightlyOnly,
-  async (t) => {
-    const words = [bun, 'run', '--config=early.toml', 'other.ts'];
-    const child = start(words, { variables });
-    const lines = createInterface(child.stderr);
-    let remedy: string | undefined;
-    lines.on('line', (line) => {
-      remedy ??= /new Database\S+\)/.exec(line)?.[0];
-      child.stdin.end();
-    });
-    await once(child, 'close');
-    t.ok(remedy);
-    writeFileSync(join(cwd, 'early.ts'), `${remedy}; ${query}`);
-    t.has(await run(words, { variables }), { code: 0, out: '42\nother\n' });
-  },
-);
+t.test('a preload that opens the database is told a remedy, which works', async (t) => {
+  const words = [bun, 'run', '--config=early.toml', 'other.ts'];
+  const child = start(words, { variables });
+  const lines = createInterface(child.stderr);
+  let remedy: string | undefined;
+  lines.on('line', (line) => {
+    remedy ??= /new Database\S+\)/.exec(line)?.[0];
+    child.stdin.end();
+  });
+  await once(child, 'close');
+  t.ok(remedy);
+  writeFileSync(join(cwd, 'early.ts'), `${remedy}; ${query}`);
+  t.has(await run(words, { variables }), { code: 0, out: '42\nother\n' });
+});

@@ -11,7 +11,6 @@ import { builtDqlited } from '../support/built-program.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
-import { nightlyOnly } from '../support/settings.ts';
 
 const daemon = await daemonFor(t);
 const cwd = await temporaryDirectory(t);
@@ -32,7 +31,7 @@ t.test('--print-extension names a file', async (t) => {
   t.ok(existsSync((await builtDqlited(['run', '--print-extension'])).out.trim()));
 });
 
-t.test('native code that is left over from another release is refused', nightlyOnly, async (t) => {
+t.test('native code that is left over from another release is refused', async (t) => {
   const copy = await temporaryDirectory(t);
   for (const name of ['bin', 'dist/js', 'package.json'])
     cpSync(join(root, name), join(copy, name), { recursive: true });

@@ -7,7 +7,6 @@ import t, { type Test } from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { Application } from './application.ts';
@@ -128,7 +127,7 @@ t.test(
   },
 );
 
-t.test('a change of leader does not restart the program', nightlyOnly, async (t) => {
+t.test('a change of leader does not restart the program', async (t) => {
   const cluster = await TestCluster.of(t, 3);
   const holder = await Application.start(t, cluster.addresses, { flags });
   await holder.run('CREATE TABLE t (v)');
@@ -141,7 +140,7 @@ t.test('a change of leader does not restart the program', nightlyOnly, async (t)
   t.equal(await standby.value('SELECT v FROM t'), 1);
 });
 
-t.test('a holder does not continue in a recovered cluster', nightlyOnly, async (t) => {
+t.test('a holder does not continue in a recovered cluster', async (t) => {
   const cluster = await TestCluster.of(t, 1);
   const [node] = cluster.nodes;
   const holder = await Application.start(t, cluster.addresses, { flags });

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { nodeRelease, pythonProgram, shippedNode } from '../suites/interop/tools.ts';
 import { program } from '../support/daemon.ts';
-import { nightlyOnly, sampleOf } from '../support/settings.ts';
+import { sampleOf } from '../support/settings.ts';
 import { required } from './application.ts';
 import { launcherFor, printed42 } from './launcher.ts';
 
@@ -41,7 +41,7 @@ const drivers = {
   "Ruby's sqlite3": ['ruby', '-w', '-e', inRuby],
 };
 
-t.test('APSW needs no line', nightlyOnly, async (t) => {
+t.test('APSW needs no line', async (t) => {
   t.strictSame(await run([required(pythonProgram('apsw')), '-c', inApsw], { flags }), printed42);
 });
 
@@ -62,7 +62,7 @@ t.test("the user's own hooks run, and can use the database", async (t) => {
   t.has(await run(['sh', '-c', script], { flags, variables }), { out: '42\n42\n42\n', err: '' });
 });
 
-t.test("a script's own options apply, and do not cost it the extension", nightlyOnly, async (t) => {
+t.test("a script's own options apply, and do not cost it the extension", async (t) => {
   writeFileSync(join(cwd, '.env'), 'NODE_OPTIONS="--title=titled" # a comment\n');
   const titled = [node, '-e', `if (process.title === 'titled') { ${required42} }`];
   for (const words of [
@@ -79,7 +79,7 @@ t.test("a script's own options apply, and do not cost it the extension", nightly
   t.has(await run(['env', 'NODE_OPTIONS=x', 'printenv', 'NODE_OPTIONS']), { out: 'x\n' });
 });
 
-t.test('only dqlited run leaves NODE_OPTIONS to its program', nightlyOnly, async (t) => {
+t.test('only dqlited run leaves NODE_OPTIONS to its program', async (t) => {
   writeFileSync(join(cwd, 'agent.cjs'), "console.log('agent')");
   const variables = ['NODE_OPTIONS=--require ./agent.cjs'];
   t.has(await run([node, '-e', '0'], { variables }), { out: 'agent\n' });
@@ -93,23 +93,19 @@ print(sys.path, sitecustomize.__file__, type(_sqlite3.__loader__), type(_sqlite3
   t.equal((await run([python, '-c', code])).out, (await runDirectly([python, '-c', code])).out);
 });
 
-t.test(
-  'Node.js warns that node:sqlite is experimental only if the program uses it',
-  nightlyOnly,
-  async (t) => {
-    const node22 = required(nodeRelease('22.13.0'));
-    const unused = await run([node22, '-e', "require('node:module').syncBuiltinESMExports()"]);
-    t.match(unused.err, /^dqlited: the program has not opened.*\n$/);
-    for (const words of [
-      ['-e', required42],
-      ['--input-type=module', '-e', imported42],
-    ]) {
-      const { err, out } = await run([node22, ...words]);
-      t.equal(out, '42\n');
-      t.equal(err.match(/ExperimentalWarning: SQLite/g)?.length, 1);
-    }
-  },
-);
+t.test('Node.js warns that node:sqlite is experimental only if the program uses it', async (t) => {
+  const node22 = required(nodeRelease('22.13.0'));
+  const unused = await run([node22, '-e', "require('node:module').syncBuiltinESMExports()"]);
+  t.match(unused.err, /^dqlited: the program has not opened.*\n$/);
+  for (const words of [
+    ['-e', required42],
+    ['--input-type=module', '-e', imported42],
+  ]) {
+    const { err, out } = await run([node22, ...words]);
+    t.equal(out, '42\n');
+    t.equal(err.match(/ExperimentalWarning: SQLite/g)?.length, 1);
+  }
+});
 
 t.test("a program under Node.js's permission model still starts", async (t) => {
   t.has(await run(['sh', '-c', `${node} --permission -p 42`]), { code: 0, out: '42\n' });

@@ -5,7 +5,6 @@ import t from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { smallFileSystem } from '../support/small-file-system.ts';
 import { Subscriber } from '../support/subscriber.ts';
 import { TokenSigner } from '../support/tokens.ts';
@@ -54,24 +53,20 @@ t.test('an application beside the other features', async (t) => {
   });
 });
 
-t.test(
-  'a transaction that does not fit on the disk is refused for that reason',
-  nightlyOnly,
-  async (t) => {
-    const directory = await smallFileSystem(t, 64);
-    if (directory === undefined) return;
-    const daemon = await startDaemon({ directory, flags: ['--memory', '4MiB'] });
-    t.teardown(() => daemon.kill());
-    const app = await Application.start(t, [daemon.address]);
-    await app.run('CREATE TABLE t (v)');
-    const body = `WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c LIMIT 900)
+t.test('a transaction that does not fit on the disk is refused for that reason', async (t) => {
+  const directory = await smallFileSystem(t, 64);
+  if (directory === undefined) return;
+  const daemon = await startDaemon({ directory, flags: ['--memory', '4MiB'] });
+  t.teardown(() => daemon.kill());
+  const app = await Application.start(t, [daemon.address]);
+  await app.run('CREATE TABLE t (v)');
+  const body = `WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM c LIMIT 900)
       INSERT INTO t SELECT randomblob(100000) FROM c`;
-    await t.rejects(app.run(body), { code: 13 });
-    await app.untilWarning(/disk/);
-    t.equal((await fetch(`http://${daemon.address}/app`, { method: 'POST', body })).status, 503);
-    t.equal(await app.value('SELECT count(*) FROM t'), 0);
-  },
-);
+  await t.rejects(app.run(body), { code: 13 });
+  await app.untilWarning(/disk/);
+  t.equal((await fetch(`http://${daemon.address}/app`, { method: 'POST', body })).status, 503);
+  t.equal(await app.value('SELECT count(*) FROM t'), 0);
+});
 
 t.test('a token needs its own claim to write pages', async (t) => {
   const signer = new TokenSigner();

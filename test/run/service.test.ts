@@ -9,7 +9,6 @@ import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import t, { type Test } from 'tap';
 import { dqlited } from '../support/command-line.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { Application } from './application.ts';
 import { launcherFor } from './launcher.ts';
@@ -113,7 +112,7 @@ t.test('the watchdog is fed whenever the program cannot feed it, and only then',
   await service.until(/running.*running/s);
 });
 
-t.test('a program that never becomes ready is left to the watchdog', nightlyOnly, async (t) => {
+t.test('a program that never becomes ready is left to the watchdog', async (t) => {
   const { manager, variables } = await managerFor(t, 'unfed');
   const service = instance(t, [...exclusive, '--start-timeout=1s'], variables);
   service.type(`notify(b'READY=1')`);
@@ -125,7 +124,7 @@ t.test('a program that never becomes ready is left to the watchdog', nightlyOnly
   t.match(manager.text, /WATCHDOG=1\nSTATUS=a\nSTATUS=b/);
 });
 
-t.test('a program may take longer to stop than its lease lasts', nightlyOnly, async (t) => {
+t.test('a program may take longer to stop than its lease lasts', async (t) => {
   const service = instance(t, ['--exclusive', '--lease=5s']);
   service.type('catch(signal.SIGTERM)');
   await service.until(/done/);

@@ -9,7 +9,7 @@ import { hashPassword } from '../../src/security/access/password-hash.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { execute } from '../support/libsql.ts';
 import { replaceFile } from '../support/replace-file.ts';
-import { nightlyOnly, numberSetting, testSeed } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { inSeconds, TokenSigner } from '../support/tokens.ts';
 import { until } from '../support/until.ts';
 import { ask, HranaSocket } from '../support/web-client.ts';
@@ -237,19 +237,8 @@ await until(
 /** Each fate meets one in this many pairs of a way and a server, starting with a different one. */
 const stride = numberSetting('VISIT_STRIDE', { short: 5, full: 5, nightly: 1 });
 
-/** The fates that are not listed here suffice to meet every way on both servers. */
-const nightlyFates = new Set([
-  'the intermediate CA expires',
-  'the root expires',
-  'the certificate is renewed, and the old one expires',
-  'the token is renewed, and the old one expires',
-  'the token is renewed with a new key, and the old key is removed',
-  'an expired certificate that the client sends along is not on its path',
-  'the root is reissued with its key before it expires',
-]);
-
 for (const [at, [name, prepare]] of Object.entries({ ...endings, ...survivals }).entries()) {
-  t.test(name, nightlyFates.has(name) ? nightlyOnly : {}, async (t) => {
+  t.test(name, async (t) => {
     const { credential, happen, renewed } = await prepare();
     const visits: { label: string; database: string; visit: Visit; stays: boolean }[] = [];
     // Few ways can renew a credential, so a renewal meets each way on at least one server.

@@ -2,7 +2,6 @@
 
 import t from 'tap';
 import { daemonFor } from '../support/daemon.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { Subscriber } from '../support/subscriber.ts';
 import { suspend } from '../support/suspend.ts';
 import { TestCluster } from '../support/test-cluster.ts';
@@ -61,7 +60,7 @@ t.test('the next tenant of a name learns nothing about the former one', async (t
   t.equal(await live.ending(), 'NOT_FOUND');
 });
 
-t.test('nor does it from a server that has missed the drop', nightlyOnly, async (t) => {
+t.test('nor does it from a server that has missed the drop', async (t) => {
   const snapshots = ['--snapshot-threshold', '8', '--snapshot-trailing', '8'];
   const cluster = await TestCluster.of(t, 3, [...(await siteFlags(t)), ...allSlow, ...snapshots]);
   const stale = await cluster.leader();

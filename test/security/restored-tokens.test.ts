@@ -6,7 +6,6 @@ import { basename, dirname, join } from 'node:path';
 import t, { type Test } from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, daemonWith, temporaryDirectory } from '../support/daemon.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { untilPassed } from '../support/until.ts';
 import { Caller, ops, siteFlags, tokenFor } from './tenant-site.ts';
 
@@ -140,21 +139,17 @@ t.test('later revocations last, and the names that were created later are revoke
   t.match(await readWithNewToken('reused'), /^200/);
 });
 
-t.test('with --across-drop, a name that has passed on stays open', nightlyOnly, async (t) => {
+t.test('with --across-drop, a name that has passed on stays open', async (t) => {
   await restore(t, archive, [...at, '--across-drop']);
   t.match(await readWithNewToken('reused'), /^200/);
 });
 
-t.test(
-  'a snapshot stands in for a damaged log, and any revocation may be a drop',
-  nightlyOnly,
-  async (t) => {
-    const copy = await damaged(t, [...middle.log, ...middle.snapshots]);
-    const { revoked, warnings } = await restore(t, copy, at);
-    t.strictSame([revoked, warnings], [['leaked', 'new', 'newest', 'reused', 'target'], []]);
-    t.strictSame(await validTokens(), ['untouched']);
-  },
-);
+t.test('a snapshot stands in for a damaged log, and any revocation may be a drop', async (t) => {
+  const copy = await damaged(t, [...middle.log, ...middle.snapshots]);
+  const { revoked, warnings } = await restore(t, copy, at);
+  t.strictSame([revoked, warnings], [['leaked', 'new', 'newest', 'reused', 'target'], []]);
+  t.strictSame(await validTokens(), ['untouched']);
+});
 
 t.test('a damaged end keeps what precedes it, with a warning', async (t) => {
   const copy = await damaged(t, [...last.log, ...last.snapshots]);
@@ -163,25 +158,21 @@ t.test('a damaged end keeps what precedes it, with a warning', async (t) => {
   t.strictSame(await validTokens(), ['untouched', 'of a holder', 'replacement', 'created last']);
 });
 
-t.test('the log after a gap is searched too', nightlyOnly, async (t) => {
+t.test('the log after a gap is searched too', async (t) => {
   const copy = await damaged(t, [], [...middle.log, ...middle.snapshots, ...last.snapshots]);
   const { revoked, warnings } = await restore(t, copy, at);
   t.strictSame([revoked.includes('newest'), warnings.length], [true, 1]);
 });
 
-t.test(
-  'what a restored cluster has done in the same location counts too',
-  nightlyOnly,
-  async (t) => {
-    const [cluster] = readdirSync(archive);
-    const { server } = await restore(t, archive, at, ['--backup-to', archive]);
-    await must('access', 'revoke', '--database', 'kept');
-    await create('new');
-    issue('created in the restored cluster', 'new');
-    await must('backup', 'snapshot');
-    await server.kill();
-    const { revoked } = await restore(t, archive, ['--cluster', cluster]);
-    t.ok(revoked.includes('new'));
-    t.strictSame(await validTokens(), ['replacement']);
-  },
-);
+t.test('what a restored cluster has done in the same location counts too', async (t) => {
+  const [cluster] = readdirSync(archive);
+  const { server } = await restore(t, archive, at, ['--backup-to', archive]);
+  await must('access', 'revoke', '--database', 'kept');
+  await create('new');
+  issue('created in the restored cluster', 'new');
+  await must('backup', 'snapshot');
+  await server.kill();
+  const { revoked } = await restore(t, archive, ['--cluster', cluster]);
+  t.ok(revoked.includes('new'));
+  t.strictSame(await validTokens(), ['replacement']);
+});

@@ -11,7 +11,6 @@ import { auditOf } from '../support/audit.ts';
 import { dqlited } from '../support/command-line.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { execute } from '../support/libsql.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { Subscriber } from '../support/subscriber.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
@@ -164,51 +163,47 @@ t.test('a suspension lets through only what ends a transaction', async (t) => {
   }
 });
 
-t.test(
-  'a follower uses a new setting as soon as the change is acknowledged',
-  nightlyOnly,
-  async (t) => {
-    const name = 'tenant-resumed';
-    await admin.http(name, 'CREATE TABLE t (v); INSERT INTO t VALUES (1)');
-    await set(name, 'changes', 'on');
-    const token = tokenFor([name]);
-    const leader = await cluster.leader();
-    const follower = cluster.addresses.find((address) => address !== leader.address);
-    const tenant = new Caller(follower, token);
-    const operator = await connectCluster(`dqlite://${ops}@${leader.address}`);
-    t.teardown(() => operator.close());
-    // A follower of an idle cluster learns of a commit only with the next heartbeat.
-    const change = async (setting, from, to) => {
-      await operator.configure(name, { [setting]: from });
-      await cluster.untilApplied();
-      await operator.configure(name, { [setting]: to });
-    };
-    const subscribe = (path) => () => tenant.http(`db/${name}/${path}`, undefined, 'HEAD');
-    const client = await connect(`dqlite://${follower}/${name}?readFrom=all`, { authToken: token });
-    t.teardown(() => client.close());
-    const requests = {
-      'a new session': () => tenant.http(name, 'SELECT * FROM t'),
-      'a pooled session': () => tenant.http(name, 'SELECT * FROM t'),
-      libSQL: () => tenant.http(`${name}/v3/pipeline`, { requests: [execute('SELECT * FROM t')] }),
-      'the client': () => client.query('SELECT * FROM t').then(() => '200 ', String),
-      'a live query': subscribe('live?sql=SELECT+v+FROM+t'),
-      'the feed': subscribe('changes'),
-      'a followed file': subscribe('pages'),
-    };
-    for (const [kind, request] of Object.entries(requests)) {
-      await change('access', 'none', 'read-write');
-      t.match(await request(), /^200 (?!.*"error")/, kind);
-    }
-    await change('access', 'read-write', 'none');
-    for (const [kind, request] of Object.entries(requests))
-      t.match(await request(), /^403|is suspended/, `${kind}, while suspended`);
+t.test('a follower uses a new setting as soon as the change is acknowledged', async (t) => {
+  const name = 'tenant-resumed';
+  await admin.http(name, 'CREATE TABLE t (v); INSERT INTO t VALUES (1)');
+  await set(name, 'changes', 'on');
+  const token = tokenFor([name]);
+  const leader = await cluster.leader();
+  const follower = cluster.addresses.find((address) => address !== leader.address);
+  const tenant = new Caller(follower, token);
+  const operator = await connectCluster(`dqlite://${ops}@${leader.address}`);
+  t.teardown(() => operator.close());
+  // A follower of an idle cluster learns of a commit only with the next heartbeat.
+  const change = async (setting, from, to) => {
+    await operator.configure(name, { [setting]: from });
+    await cluster.untilApplied();
+    await operator.configure(name, { [setting]: to });
+  };
+  const subscribe = (path) => () => tenant.http(`db/${name}/${path}`, undefined, 'HEAD');
+  const client = await connect(`dqlite://${follower}/${name}?readFrom=all`, { authToken: token });
+  t.teardown(() => client.close());
+  const requests = {
+    'a new session': () => tenant.http(name, 'SELECT * FROM t'),
+    'a pooled session': () => tenant.http(name, 'SELECT * FROM t'),
+    libSQL: () => tenant.http(`${name}/v3/pipeline`, { requests: [execute('SELECT * FROM t')] }),
+    'the client': () => client.query('SELECT * FROM t').then(() => '200 ', String),
+    'a live query': subscribe('live?sql=SELECT+v+FROM+t'),
+    'the feed': subscribe('changes'),
+    'a followed file': subscribe('pages'),
+  };
+  for (const [kind, request] of Object.entries(requests)) {
+    await change('access', 'none', 'read-write');
+    t.match(await request(), /^200 (?!.*"error")/, kind);
+  }
+  await change('access', 'read-write', 'none');
+  for (const [kind, request] of Object.entries(requests))
+    t.match(await request(), /^403|is suspended/, `${kind}, while suspended`);
 
-    await operator.configure(name, { access: 'read-write' });
-    await change('statement-timeout', '1ms', '1m');
-    const long = forever.replace('FROM c)', 'FROM c LIMIT 500000)');
-    t.match(await tenant.http(name, long), /^200.*500000/s, 'a longer timeout');
-  },
-);
+  await operator.configure(name, { access: 'read-write' });
+  await change('statement-timeout', '1ms', '1m');
+  const long = forever.replace('FROM c)', 'FROM c LIMIT 500000)');
+  t.match(await tenant.http(name, long), /^200.*500000/s, 'a longer timeout');
+});
 
 t.test(
   'a drop revokes and is audited, and the token cannot drop or revive its database',
@@ -269,45 +264,41 @@ t.test("a tenant cannot pass its statements off as the server's own", async (t) 
   t.match(totals, { statements: 8, rowsReturned: 1, rowsChanged: 6 });
 });
 
-t.test(
-  'a copy keeps the settings except access, and max-size stops only growth',
-  nightlyOnly,
-  async (t) => {
-    await create('template');
-    for (const setting of [
-      ['max-size', '100kB'],
-      ['changes', 'on'],
-      ['access', 'read-only'],
-    ])
-      await admin.command('database', 'set', 'template', ...setting);
-    t.match(await manager.command('database', 'copy', 'template', 'tenant-q'), /^0/);
-    t.match(await json(manager, 'v1/namespaces/tenant-q/settings'), {
-      'max-size': '100kB',
-      changes: 'on',
-      access: 'read-write',
-    });
-    const tenant = as(tokenFor(['tenant-q']), 2);
-    const insert = (bytes: number) => `INSERT INTO t VALUES (randomblob(${bytes}))`;
-    const slowly = `WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 400000) INSERT INTO t SELECT randomblob(50000) FROM (SELECT max(x) FROM c)`;
-    t.match(await tenant.http('tenant-q', insert(80_000)), /^200/);
-    for (const sql of [insert(50_000), slowly, `BEGIN CONCURRENT; ${insert(50_000)}; COMMIT`])
-      t.match(await tenant.http('tenant-q', sql), /SQLITE_FULL.*max-size/, sql.slice(0, 20));
-    const file = join(directory, 'large.db');
-    await admin.command('dump', 'large', file);
-    t.match(await tenant.command('import', 'tenant-q', file, '--yes'), 'max-size');
-    await set('tenant-q', 'max-size', '20kB');
-    for (const sql of ['VACUUM', 'DELETE FROM t', 'VACUUM'])
-      t.match(await tenant.http('tenant-q', sql), /^200/, sql);
-    t.match(await json(tenant, 'v1/namespaces/tenant-q/stats'), {
-      sizeBytes: 8192,
-      maxSizeBytes: 20_480,
-      tables: 1,
-      mayManage: false,
-    });
-    for (const value of ['SIZE', '0', 'much'])
-      t.match(await set('tenant-q', 'max-size', value), /^2 .*such as 100MB/);
-  },
-);
+t.test('a copy keeps the settings except access, and max-size stops only growth', async (t) => {
+  await create('template');
+  for (const setting of [
+    ['max-size', '100kB'],
+    ['changes', 'on'],
+    ['access', 'read-only'],
+  ])
+    await admin.command('database', 'set', 'template', ...setting);
+  t.match(await manager.command('database', 'copy', 'template', 'tenant-q'), /^0/);
+  t.match(await json(manager, 'v1/namespaces/tenant-q/settings'), {
+    'max-size': '100kB',
+    changes: 'on',
+    access: 'read-write',
+  });
+  const tenant = as(tokenFor(['tenant-q']), 2);
+  const insert = (bytes: number) => `INSERT INTO t VALUES (randomblob(${bytes}))`;
+  const slowly = `WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 400000) INSERT INTO t SELECT randomblob(50000) FROM (SELECT max(x) FROM c)`;
+  t.match(await tenant.http('tenant-q', insert(80_000)), /^200/);
+  for (const sql of [insert(50_000), slowly, `BEGIN CONCURRENT; ${insert(50_000)}; COMMIT`])
+    t.match(await tenant.http('tenant-q', sql), /SQLITE_FULL.*max-size/, sql.slice(0, 20));
+  const file = join(directory, 'large.db');
+  await admin.command('dump', 'large', file);
+  t.match(await tenant.command('import', 'tenant-q', file, '--yes'), 'max-size');
+  await set('tenant-q', 'max-size', '20kB');
+  for (const sql of ['VACUUM', 'DELETE FROM t', 'VACUUM'])
+    t.match(await tenant.http('tenant-q', sql), /^200/, sql);
+  t.match(await json(tenant, 'v1/namespaces/tenant-q/stats'), {
+    sizeBytes: 8192,
+    maxSizeBytes: 20_480,
+    tables: 1,
+    mayManage: false,
+  });
+  for (const value of ['SIZE', '0', 'much'])
+    t.match(await set('tenant-q', 'max-size', value), /^2 .*such as 100MB/);
+});
 
 t.test(
   'the list has pages, orders and a search, and shows only what the caller may see',
@@ -356,7 +347,7 @@ function migrate(caller: Caller, name: string, number: number, sql: string): Pro
   return caller.command('migrate', name, folder);
 }
 
-t.test('a full tenant can delete rows that have a full-text index', nightlyOnly, async (t) => {
+t.test('a full tenant can delete rows that have a full-text index', async (t) => {
   const name = 'tenant-search';
   await admin.http(
     name,
@@ -393,7 +384,7 @@ t.test('a full tenant can delete rows that have a full-text index', nightlyOnly,
   t.equal(await insert(10), undefined);
 });
 
-t.test('a migration can rebuild a table that fills most of the quota', nightlyOnly, async (t) => {
+t.test('a migration can rebuild a table that fills most of the quota', async (t) => {
   const name = 'tenant-rebuilt';
   await migrate(
     manager,
@@ -428,96 +419,84 @@ t.test('a migration can rebuild a table that fills most of the quota', nightlyOn
   await admin.command('database', 'set', '--default', 'max-size', 'default');
 });
 
-t.test(
-  'statement-timeout stops a tenant on every server and in every protocol',
-  nightlyOnly,
-  async (t) => {
-    const name = 'tenant-slow';
-    await migrate(manager, name, 1, 'CREATE TABLE t (v); INSERT INTO t VALUES (1)');
-    const token = tokenFor([name]);
-    const wire = await as(token, 1).open(t, name);
-    await set(name, 'statement-timeout', '20ms');
-    const stopped = /the database's statement-timeout setting: 20 ms/;
-    const write = `INSERT INTO t ${forever}`;
-    t.match(await wire.exec(write, [], undefined).catch(String), stopped, 'an open session');
-    for (const [server, address] of cluster.addresses.entries()) {
-      const tenant = as(token, server);
-      for (const sql of [forever, write]) t.match(await tenant.http(name, sql), stopped);
-      t.match(await tenant.http(`${name}/v3/pipeline`, { requests: [execute(forever)] }), stopped);
-      t.match(await tenant.http(`${name}/live?sql=${encodeURIComponent(forever)}`), stopped);
-      const socket = await HranaSocket.withStream(`ws://${address}/${name}`, token);
-      t.teardown(() => socket.socket.terminate());
-      t.match(await socket.request({ ...execute(forever), stream_id: 1 }), { message: stopped });
-    }
-    t.match(await as(token).command('database', 'set', name, 'statement-timeout', '1h'), /^1/);
-    t.match(await migrate(as(token), name, 2, write), stopped);
-    t.match(await manager.command('sql', name, forever), stopped);
-    await set(name, 'statement-timeout', '1ms');
-    const long = write.replace('FROM c)', 'FROM c LIMIT 500000)');
-    t.match(await migrate(manager, name, 2, long), /^0/, "a manager's migration is exempt");
-  },
-);
+t.test('statement-timeout stops a tenant on every server and in every protocol', async (t) => {
+  const name = 'tenant-slow';
+  await migrate(manager, name, 1, 'CREATE TABLE t (v); INSERT INTO t VALUES (1)');
+  const token = tokenFor([name]);
+  const wire = await as(token, 1).open(t, name);
+  await set(name, 'statement-timeout', '20ms');
+  const stopped = /the database's statement-timeout setting: 20 ms/;
+  const write = `INSERT INTO t ${forever}`;
+  t.match(await wire.exec(write, [], undefined).catch(String), stopped, 'an open session');
+  for (const [server, address] of cluster.addresses.entries()) {
+    const tenant = as(token, server);
+    for (const sql of [forever, write]) t.match(await tenant.http(name, sql), stopped);
+    t.match(await tenant.http(`${name}/v3/pipeline`, { requests: [execute(forever)] }), stopped);
+    t.match(await tenant.http(`${name}/live?sql=${encodeURIComponent(forever)}`), stopped);
+    const socket = await HranaSocket.withStream(`ws://${address}/${name}`, token);
+    t.teardown(() => socket.socket.terminate());
+    t.match(await socket.request({ ...execute(forever), stream_id: 1 }), { message: stopped });
+  }
+  t.match(await as(token).command('database', 'set', name, 'statement-timeout', '1h'), /^1/);
+  t.match(await migrate(as(token), name, 2, write), stopped);
+  t.match(await manager.command('sql', name, forever), stopped);
+  await set(name, 'statement-timeout', '1ms');
+  const long = write.replace('FROM c)', 'FROM c LIMIT 500000)');
+  t.match(await migrate(manager, name, 2, long), /^0/, "a manager's migration is exempt");
+});
 
-t.test(
-  'a handover completes the drops that wait for the end of their second',
-  nightlyOnly,
-  async (t) => {
-    const leader = await cluster.leader();
-    const onLeader = new Caller(leader.address, ops);
-    const onFollower = new Caller(
-      cluster.addresses.find((one) => one !== leader.address),
-      ops,
-    );
-    const drops: Record<string, (name: string) => Promise<string>> = {
-      route: (name) => onLeader.http(`v1/namespaces/${name}`, undefined, 'DELETE'),
-      forwarded: (name) => onFollower.http(`v1/namespaces/${name}`, undefined, 'DELETE'),
-      pragma: (name) => onFollower.http(name, 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT'),
-      command: (name) => onLeader.command('database', 'drop', name, '--yes'),
-      rename: (name) => onLeader.command('database', 'rename', name, 'handed-over'),
-    };
-    for (const name of Object.keys(drops)) await create(name);
-    const connection = await onLeader.connect(false);
-    t.teardown(() => connection.close());
-    const before = audited('database dropped').length;
-    await until(
-      () => Date.now() % 1000 < 200,
-      () => 'a second begins',
-    );
-    const outcomes = Object.entries(drops).map(([name, drop]) => drop(name));
-    await until(
-      () => audited('database dropped').length === before + outcomes.length,
-      () => 'the leader has proposed the drops',
-    );
-    await connection.ask({ kind: 'transfer', id: 0n }, 'empty');
-    t.match(await Promise.all(outcomes), [
-      /^200 {"totals":{/,
-      /^200 {"totals":{/,
-      /^200 /,
-      /^0 dropped/,
-      /^0 rename is now/,
-    ]);
-  },
-);
+t.test('a handover completes the drops that wait for the end of their second', async (t) => {
+  const leader = await cluster.leader();
+  const onLeader = new Caller(leader.address, ops);
+  const onFollower = new Caller(
+    cluster.addresses.find((one) => one !== leader.address),
+    ops,
+  );
+  const drops: Record<string, (name: string) => Promise<string>> = {
+    route: (name) => onLeader.http(`v1/namespaces/${name}`, undefined, 'DELETE'),
+    forwarded: (name) => onFollower.http(`v1/namespaces/${name}`, undefined, 'DELETE'),
+    pragma: (name) => onFollower.http(name, 'BEGIN IMMEDIATE; PRAGMA delete_database; COMMIT'),
+    command: (name) => onLeader.command('database', 'drop', name, '--yes'),
+    rename: (name) => onLeader.command('database', 'rename', name, 'handed-over'),
+  };
+  for (const name of Object.keys(drops)) await create(name);
+  const connection = await onLeader.connect(false);
+  t.teardown(() => connection.close());
+  const before = audited('database dropped').length;
+  await until(
+    () => Date.now() % 1000 < 200,
+    () => 'a second begins',
+  );
+  const outcomes = Object.entries(drops).map(([name, drop]) => drop(name));
+  await until(
+    () => audited('database dropped').length === before + outcomes.length,
+    () => 'the leader has proposed the drops',
+  );
+  await connection.ask({ kind: 'transfer', id: 0n }, 'empty');
+  t.match(await Promise.all(outcomes), [
+    /^200 {"totals":{/,
+    /^200 {"totals":{/,
+    /^200 /,
+    /^0 dropped/,
+    /^0 rename is now/,
+  ]);
+});
 
-t.test(
-  'a writer may create and copy with the commands, but not with the client',
-  nightlyOnly,
-  async (t) => {
-    const writer = as(alice);
-    t.match(await writer.command('database', 'create', 'tenant-own'), /^0/);
-    t.match(await writer.command('database', 'copy', 'tenant-own', 'tenant-own2'), /^0/);
-    t.match(await writer.command('database', 'create', 'elsewhere'), /^1 .*may not/);
-    t.match(await writer.command('database', 'drop', 'tenant-own2', '--yes'), /^1 .*may not/);
-    const connection = await writer.connect();
-    t.teardown(() => connection.close());
-    await t.rejects(
-      manage(connection, { action: 'create', name: 'tenant-own3' }, undefined),
-      /may not/,
-    );
-    for (const name of ['tenant-own', 'tenant-own2'])
-      await admin.command('database', 'drop', name, '--yes');
-  },
-);
+t.test('a writer may create and copy with the commands, but not with the client', async (t) => {
+  const writer = as(alice);
+  t.match(await writer.command('database', 'create', 'tenant-own'), /^0/);
+  t.match(await writer.command('database', 'copy', 'tenant-own', 'tenant-own2'), /^0/);
+  t.match(await writer.command('database', 'create', 'elsewhere'), /^1 .*may not/);
+  t.match(await writer.command('database', 'drop', 'tenant-own2', '--yes'), /^1 .*may not/);
+  const connection = await writer.connect();
+  t.teardown(() => connection.close());
+  await t.rejects(
+    manage(connection, { action: 'create', name: 'tenant-own3' }, undefined),
+    /may not/,
+  );
+  for (const name of ['tenant-own', 'tenant-own2'])
+    await admin.command('database', 'drop', name, '--yes');
+});
 
 t.test('a rename leaves no copy of an import to the next tenant of the name', async (t) => {
   await create('shop');
@@ -526,55 +505,51 @@ t.test('a rename leaves no copy of an import to the next tenant of the name', as
   t.match(await admin.http('v1/namespaces/.dqlited-import-shop/stats'), /^404/);
 });
 
-t.test(
-  'revocations and limits hold after a restart, and a restore to before them',
-  nightlyOnly,
-  async (t) => {
-    await create('tenant-late');
-    const late = tokenFor(['tenant-late']);
-    await admin.command('backup', 'snapshot');
-    const at = new Date().toISOString();
-    await manager.command('access', 'revoke', '--database', 'tenant-late');
-    ended.push([late, 'tenant-late']);
-    t.match(await admin.command('backup', 'snapshot'), /^0/);
-    t.strictSame(
-      cluster.nodes.flatMap(({ process }) => errorLines(process)),
-      [],
-    );
-    await cluster.kill();
-    await Promise.all(cluster.nodes.map((node) => cluster.start(node)));
-    for (const [token, name] of ended)
-      t.strictSame(await reads(token, name), everywhere('revoked'), name);
-    await cluster.kill();
+t.test('revocations and limits hold after a restart, and a restore to before them', async (t) => {
+  await create('tenant-late');
+  const late = tokenFor(['tenant-late']);
+  await admin.command('backup', 'snapshot');
+  const at = new Date().toISOString();
+  await manager.command('access', 'revoke', '--database', 'tenant-late');
+  ended.push([late, 'tenant-late']);
+  t.match(await admin.command('backup', 'snapshot'), /^0/);
+  t.strictSame(
+    cluster.nodes.flatMap(({ process }) => errorLines(process)),
+    [],
+  );
+  await cluster.kill();
+  await Promise.all(cluster.nodes.map((node) => cluster.start(node)));
+  for (const [token, name] of ended)
+    t.strictSame(await reads(token, name), everywhere('revoked'), name);
+  await cluster.kill();
 
-    const [{ address, process }] = cluster.nodes;
-    const restored = join(directory, 'restored');
-    const restore = [
-      'restore',
-      '--from',
-      archive,
-      '--at',
-      at,
-      '--address',
-      address,
-      '--servers',
-      address,
-      restored,
-    ];
-    t.match(await dqlited(restore), { code: 0 });
-    const server = await startDaemon({
-      directory: restored,
-      id: 'generated',
-      port: process.port,
-      flags,
-    });
-    t.teardown(() => server.kill());
-    for (const [token, name] of ended)
-      t.strictSame(await reads(token, name, [address]), ['revoked'], name);
-    t.strictSame(await reads(tokenFor(['tenant-late']), 'tenant-late', [address]), ['ok']);
-    t.match(
-      await as(tokenFor(['tenant-suspended'])).http('tenant-suspended', 'SELECT 1'),
-      'is suspended',
-    );
-  },
-);
+  const [{ address, process }] = cluster.nodes;
+  const restored = join(directory, 'restored');
+  const restore = [
+    'restore',
+    '--from',
+    archive,
+    '--at',
+    at,
+    '--address',
+    address,
+    '--servers',
+    address,
+    restored,
+  ];
+  t.match(await dqlited(restore), { code: 0 });
+  const server = await startDaemon({
+    directory: restored,
+    id: 'generated',
+    port: process.port,
+    flags,
+  });
+  t.teardown(() => server.kill());
+  for (const [token, name] of ended)
+    t.strictSame(await reads(token, name, [address]), ['revoked'], name);
+  t.strictSame(await reads(tokenFor(['tenant-late']), 'tenant-late', [address]), ['ok']);
+  t.match(
+    await as(tokenFor(['tenant-suspended'])).http('tenant-suspended', 'SELECT 1'),
+    'is suspended',
+  );
+});

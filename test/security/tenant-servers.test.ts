@@ -4,7 +4,6 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { issue } from './pki.ts';
 import { Caller, ops, signup, siteFlags, tokenFor } from './tenant-site.ts';
@@ -28,28 +27,23 @@ t.test('without any users, a suspension binds applications but not commands', as
   await anybody.command('database', 'set', 'app', 'access', 'default');
   await t.resolves(write());
 
-  await t.test(
-    'the metrics name the busiest and the largest of many databases',
-    nightlyOnly,
-    async (t) => {
-      for (let i = 0; i < 205; i++) await anybody.http(`filler-${i}`, 'CREATE TABLE t (v)');
-      await anybody.http('large', 'CREATE TABLE t AS SELECT zeroblob(100000)');
-      await anybody.http('busy', 'PRAGMA user_version = 1');
-      await anybody.http(
-        'busy',
-        'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 1000000) SELECT count(*) FROM c',
-      );
-      const series =
-        (await anybody.http('metrics')).match(/(?<=_size_bytes{database=")[^"]+/g) ?? [];
-      t.strictSame(
-        [series.length, series.includes('large'), series.includes('busy')],
-        [200, true, true],
-      );
-    },
-  );
+  await t.test('the metrics name the busiest and the largest of many databases', async (t) => {
+    for (let i = 0; i < 205; i++) await anybody.http(`filler-${i}`, 'CREATE TABLE t (v)');
+    await anybody.http('large', 'CREATE TABLE t AS SELECT zeroblob(100000)');
+    await anybody.http('busy', 'PRAGMA user_version = 1');
+    await anybody.http(
+      'busy',
+      'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c LIMIT 1000000) SELECT count(*) FROM c',
+    );
+    const series = (await anybody.http('metrics')).match(/(?<=_size_bytes{database=")[^"]+/g) ?? [];
+    t.strictSame(
+      [series.length, series.includes('large'), series.includes('busy')],
+      [200, true, true],
+    );
+  });
 });
 
-t.test('wrong credentials are reported while a member is down', nightlyOnly, async (t) => {
+t.test('wrong credentials are reported while a member is down', async (t) => {
   const cluster = await TestCluster.of(t, 3, await siteFlags(t));
   const leader = await cluster.leader();
   await cluster.kill(cluster.nodes.filter((node) => node !== leader).slice(0, 1));

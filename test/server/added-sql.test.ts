@@ -6,7 +6,6 @@ import { promisify } from 'node:util';
 import t from 'tap';
 import { daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
-import { nightlyOnly } from '../support/settings.ts';
 
 const daemon = await daemonFor(t, ['--no-double-quoted-strings']);
 const dqlited = (command, ...args) =>
@@ -31,7 +30,7 @@ t.test(
   },
 );
 
-t.test('the added functions end with their statement', nightlyOnly, async (t) => {
+t.test('the added functions end with their statement', async (t) => {
   const impatient = await daemonFor(t, ['--statement-timeout', '300']);
   for (const endless of [
     'SELECT count(*) FROM generate_series(1, 9223372036854775807)',

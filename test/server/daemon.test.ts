@@ -11,7 +11,6 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonCommand, daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { outside } from '../support/outside.ts';
 import { freePort, startServer } from '../support/server-process.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { SqlConnection } from '../support/sql-connection.ts';
 import { until } from '../support/until.ts';
 import { handshake, request, WireConnection } from '../support/wire.ts';
@@ -79,7 +78,7 @@ t.test('the log has one line for a slow statement, without its values', async (t
 
 const isNode20 = process.versions.node.startsWith('20.');
 
-t.test('a server can listen on an abstract unix socket', nightlyOnly, async (t) => {
+t.test('a server can listen on an abstract unix socket', async (t) => {
   const directory = await temporaryDirectory(t);
   const name = `@dqlited-test-${process.pid}`;
   const daemon = await startDaemon({ directory, flags: ['--address', name] });
@@ -143,19 +142,15 @@ t.test('a stopping server answers the requests under way, and closes its log', a
   t.ok(Number(row?.c) >= acknowledged, `${row?.c} rows, ${acknowledged} acknowledged`);
 });
 
-t.test(
-  'the timer that a mass deletion starts does not delay a shutdown',
-  nightlyOnly,
-  async (t) => {
-    const daemon = await daemonFor(t);
-    const connection = await SqlConnection.open(daemon.port, 'app');
-    await connection.exec(`CREATE TABLE t AS SELECT zeroblob(${(fewPages + 100) * 4096})`);
-    await connection.exec('DROP TABLE t');
-    connection.close();
-    await daemon.stop();
-    t.match(daemon.log(), /"msg":"stopped"}\n$/, 'no warning about open resources follows');
-  },
-);
+t.test('the timer that a mass deletion starts does not delay a shutdown', async (t) => {
+  const daemon = await daemonFor(t);
+  const connection = await SqlConnection.open(daemon.port, 'app');
+  await connection.exec(`CREATE TABLE t AS SELECT zeroblob(${(fewPages + 100) * 4096})`);
+  await connection.exec('DROP TABLE t');
+  connection.close();
+  await daemon.stop();
+  t.match(daemon.log(), /"msg":"stopped"}\n$/, 'no warning about open resources follows');
+});
 
 t.test('a second server in the same data directory refuses to start', async (t) => {
   const directory = await temporaryDirectory(t);
@@ -213,7 +208,7 @@ t.test('after SIGHUP the server continues, and its log says what was read again'
   t.equal(await new Cluster([daemon.address]).leader(), daemon.address);
 });
 
-t.test('a server continues when its stderr cannot be written', nightlyOnly, async (t) => {
+t.test('a server continues when its stderr cannot be written', async (t) => {
   const port = await freePort();
   const directory = await temporaryDirectory(t);
   const { command, args } = daemonCommand({ port, directory });
@@ -225,7 +220,7 @@ t.test('a server continues when its stderr cannot be written', nightlyOnly, asyn
   t.equal(await daemon.stop(), 0);
 });
 
-t.test('when the port is in use, the error says what to do', nightlyOnly, async (t) => {
+t.test('when the port is in use, the error says what to do', async (t) => {
   const daemon = await daemonFor(t);
   const directory = await temporaryDirectory(t);
 

@@ -8,7 +8,7 @@ import t, { type Test } from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { program, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';
-import { nightlyOnly, sampleOf } from '../support/settings.ts';
+import { sampleOf } from '../support/settings.ts';
 
 const base = await temporaryDirectory(t);
 const [port, otherPort] = [await lastingPort(), await lastingPort()];
@@ -68,7 +68,7 @@ t.test('a busy HTTP port is blamed on --http', async (t) => {
   t.match(err, /another process is listening there.* another --http\n/);
 });
 
-t.test('a dry run does not redeem a join token', nightlyOnly, async (t) => {
+t.test('a dry run does not redeem a join token', async (t) => {
   const certificates = join(base, 'certificates');
   await dqlited(['cert', 'init', '--dir', certificates, '127.0.0.1']);
   const tlsDir = ['--tls-dir', join(certificates, '127.0.0.1')];

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { connect, type Database } from '../../src/client/index.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
-import { nightlyOnly, numberSetting } from '../support/settings.ts';
+import { numberSetting } from '../support/settings.ts';
 import { smallFileSystem } from '../support/small-file-system.ts';
 
 t.setTimeout(600_000);
@@ -74,7 +74,7 @@ t.test('a transaction may change more than the memory takes', async (t) => {
   await database.close();
 });
 
-t.test('when the disk is full, only the large transaction fails', nightlyOnly, async (t) => {
+t.test('when the disk is full, only the large transaction fails', async (t) => {
   const place = await smallFileSystem(t, 160);
   if (place === undefined) return;
   const directory = join(place, 'data');

@@ -7,7 +7,6 @@ import { connect, type Database } from '../../src/client/index.ts';
 import { askControl } from '../../src/observe/control.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import type { ServerProcess } from '../support/server-process.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { handshake, request, WireConnection } from '../support/wire.ts';
 
@@ -81,7 +80,7 @@ t.test('no thread has a priority at which it would starve beside other programs'
   await interrupted(client);
 });
 
-t.test('long statements run where changes of priorities are forbidden', nightlyOnly, async (t) => {
+t.test('long statements run where changes of priorities are forbidden', async (t) => {
   const directory = await temporaryDirectory(t);
   const preload = join(import.meta.dirname, 'no-priorities.mjs');
   const daemon = await startDaemon({ directory, preload });

@@ -7,7 +7,7 @@ import type { StatementReport } from '../../src/protocol/statement-statistics.ts
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { LibsqlStream, statement } from '../support/libsql.ts';
-import { nightlyOnly, numberSetting } from '../support/settings.ts';
+import { numberSetting } from '../support/settings.ts';
 import { metricOf, Subscriber } from '../support/subscriber.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { TokenSigner } from '../support/tokens.ts';
@@ -17,7 +17,7 @@ import { ask, HranaSocket } from '../support/web-client.ts';
 const callsOf = ({ statements }: StatementReport): Record<string, number> =>
   Object.fromEntries(statements.map(({ calls, sql }) => [sql, calls]));
 
-t.test('statement statistics on three servers', nightlyOnly, async (t) => {
+t.test('statement statistics on three servers', async (t) => {
   const cluster = await TestCluster.of(t, 3);
   const leader = await cluster.leader();
   const [follower, other] = cluster.nodes.filter((node) => node !== leader);

@@ -5,7 +5,6 @@ import { dirname } from 'node:path';
 import t from 'tap';
 import type { TestServer } from '../../src/testing/index.ts';
 import { packageModule } from '../support/embedded.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { untilAcknowledged } from '../support/unknown-outcome.ts';
 
 const { startTestCluster } = await packageModule('testing');
@@ -89,7 +88,7 @@ function targetOf(descriptor: string): string {
   }
 }
 
-t.test('a cluster without a majority has no leader', nightlyOnly, async (t) => {
+t.test('a cluster without a majority has no leader', async (t) => {
   const cluster = await startTestCluster(2);
   t.teardown(() => cluster.stop());
   const other = cluster.servers[1] as TestServer;

@@ -15,7 +15,7 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { contentOfFile, sqlite } from '../support/native-sqlite.ts';
-import { nightlyOnly, sampleOf } from '../support/settings.ts';
+import { sampleOf } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { siteFor } from './site.ts';
 
@@ -43,7 +43,7 @@ async function mistaken(database, setup, mistake) {
 
 const contentOf = async (database) => contentOfFile(await site.dump(database));
 
-t.test('a dropped table comes back with its double-quoted strings', nightlyOnly, async (t) => {
+t.test('a dropped table comes back with its double-quoted strings', async (t) => {
   const setup = `PRAGMA double_quoted_strings = on; CREATE TABLE t (v CHECK (v <> "bad"));
     CREATE INDEX good ON t (v) WHERE v = "good"; INSERT INTO t VALUES ('good');
     PRAGMA double_quoted_strings = default`;
@@ -54,23 +54,19 @@ t.test('a dropped table comes back with its double-quoted strings', nightlyOnly,
   t.strictSame(await contentOf('quoted'), before);
 });
 
-t.test(
-  'an undo that would exceed max-size is refused, and one that fits is not',
-  nightlyOnly,
-  async (t) => {
-    const setup = 'CREATE TABLE t (v); INSERT INTO t VALUES (zeroblob(200000))';
-    const id = await mistaken('limited', setup, 'DELETE FROM t');
-    const limit = (size) =>
-      dqlited(['database', 'set', 'limited', 'max-size', size, '-s', site.daemon.address]);
-    await limit('196kB');
-    t.match(await undo('limited', id, '--yes'), {
-      code: 1,
-      err: /^dqlited: the database is full/m,
-    });
-    await limit('200kB');
-    t.match(await undo('limited', id, '--yes'), { code: 0 });
-  },
-);
+t.test('an undo that would exceed max-size is refused, and one that fits is not', async (t) => {
+  const setup = 'CREATE TABLE t (v); INSERT INTO t VALUES (zeroblob(200000))';
+  const id = await mistaken('limited', setup, 'DELETE FROM t');
+  const limit = (size) =>
+    dqlited(['database', 'set', 'limited', 'max-size', size, '-s', site.daemon.address]);
+  await limit('196kB');
+  t.match(await undo('limited', id, '--yes'), {
+    code: 1,
+    err: /^dqlited: the database is full/m,
+  });
+  await limit('200kB');
+  t.match(await undo('limited', id, '--yes'), { code: 0 });
+});
 
 t.test('history follows one row by its key', async (t) => {
   const period = await site.period(() =>
@@ -245,7 +241,6 @@ t.test('conflicts are listed, and skipping a row skips its children', async (t) 
 
 t.test(
   'the script is exact, and commits nothing if a shell carries on after an error',
-  nightlyOnly,
   async (t) => {
     const values = `(1, -0.0), (2, 1/3.0), (3, CAST(x'ff001b0d' AS TEXT)), (4, randomblob(2500000))`;
     const setup = `${shop}; CREATE TABLE odd (id INTEGER PRIMARY KEY, v); INSERT INTO odd VALUES ${values}`;
@@ -300,45 +295,37 @@ t.test(
   },
 );
 
-t.test(
-  'a row with a declared key gets a new hidden rowid if its own is in use',
-  nightlyOnly,
-  async (t) => {
-    const table = 'CREATE TABLE t (id TEXT PRIMARY KEY, v)';
-    const rows = "INSERT INTO t VALUES ('a', 1), ('b', 2), ('c', 3)";
-    const all = 'SELECT rowid, * FROM t';
-    const update = await mistaken(
-      'keyed',
-      `${table}; ${rows}`,
-      "UPDATE t SET v = 0 WHERE id = 'a'",
-    );
-    const id = await mistaken('keyed', 'SELECT 1', 'DELETE FROM t');
-    await sql('keyed', "INSERT INTO t VALUES ('new', 0)");
-    t.match(await undo('keyed', id, '--yes'), { code: 0 });
-    t.equal(await sql('keyed', all), '1|new|0\n2|b|2\n3|c|3\n4|a|0');
-    t.match(await undo('keyed', id, '--yes'), { err: /t \(id = 'a'\): its id has been reused/ });
-    t.match(await undo('keyed', update, '--yes'), { code: 0 }, 'an earlier commit finds its row');
-    t.equal(await sql('keyed', all), '1|new|0\n2|b|2\n3|c|3\n4|a|1');
+t.test('a row with a declared key gets a new hidden rowid if its own is in use', async (t) => {
+  const table = 'CREATE TABLE t (id TEXT PRIMARY KEY, v)';
+  const rows = "INSERT INTO t VALUES ('a', 1), ('b', 2), ('c', 3)";
+  const all = 'SELECT rowid, * FROM t';
+  const update = await mistaken('keyed', `${table}; ${rows}`, "UPDATE t SET v = 0 WHERE id = 'a'");
+  const id = await mistaken('keyed', 'SELECT 1', 'DELETE FROM t');
+  await sql('keyed', "INSERT INTO t VALUES ('new', 0)");
+  t.match(await undo('keyed', id, '--yes'), { code: 0 });
+  t.equal(await sql('keyed', all), '1|new|0\n2|b|2\n3|c|3\n4|a|0');
+  t.match(await undo('keyed', id, '--yes'), { err: /t \(id = 'a'\): its id has been reused/ });
+  t.match(await undo('keyed', update, '--yes'), { code: 0 }, 'an earlier commit finds its row');
+  t.equal(await sql('keyed', all), '1|new|0\n2|b|2\n3|c|3\n4|a|1');
 
-    const indexed = `CREATE VIRTUAL TABLE s USING fts5 (v, content = 't')`;
-    const logged =
-      'CREATE TABLE log (r); CREATE TRIGGER l AFTER INSERT ON t BEGIN INSERT INTO log VALUES (new.OID); END';
-    const setups = {
-      indexed: `${table}; ${rows}; ${indexed}`,
-      logged: `${table}; ${rows}; ${logged}`,
-      nullKey: `${table}; INSERT INTO t VALUES (NULL, 1)`,
-      keyless: `CREATE TABLE t (id, v); ${rows}`,
-    };
-    for (const [name, setup] of sampleOf('ROWID_USES', Object.entries(setups), 1)) {
-      const deletion = await mistaken(name, setup, 'DELETE FROM t');
-      await sql(name, "INSERT INTO t VALUES ('new', 0)");
-      const refusal = { code: 1, err: /rowid = 1\): its id has been reused/ };
-      t.match(await undo(name, deletion, '--yes', '--no-strict'), refusal, name);
-    }
-  },
-);
+  const indexed = `CREATE VIRTUAL TABLE s USING fts5 (v, content = 't')`;
+  const logged =
+    'CREATE TABLE log (r); CREATE TRIGGER l AFTER INSERT ON t BEGIN INSERT INTO log VALUES (new.OID); END';
+  const setups = {
+    indexed: `${table}; ${rows}; ${indexed}`,
+    logged: `${table}; ${rows}; ${logged}`,
+    nullKey: `${table}; INSERT INTO t VALUES (NULL, 1)`,
+    keyless: `CREATE TABLE t (id, v); ${rows}`,
+  };
+  for (const [name, setup] of sampleOf('ROWID_USES', Object.entries(setups), 1)) {
+    const deletion = await mistaken(name, setup, 'DELETE FROM t');
+    await sql(name, "INSERT INTO t VALUES ('new', 0)");
+    const refusal = { code: 1, err: /rowid = 1\): its id has been reused/ };
+    t.match(await undo(name, deletion, '--yes', '--no-strict'), refusal, name);
+  }
+});
 
-t.test('history shows a full-text table with its own column names', nightlyOnly, async (t) => {
+t.test('history shows a full-text table with its own column names', async (t) => {
   const setup = "CREATE VIRTUAL TABLE s USING fts5 (title); INSERT INTO s VALUES ('a')";
   for (const [at, mistake] of ['DELETE FROM s', 'DROP TABLE s'].entries()) {
     const id = await mistaken(`text${at}`, setup, mistake);
@@ -347,26 +334,22 @@ t.test('history shows a full-text table with its own column names', nightlyOnly,
   }
 });
 
-t.test(
-  'the suggested restore names the commits that share its millisecond',
-  nightlyOnly,
-  async (t) => {
-    await sql('burst', 'CREATE TABLE t (a)');
-    const script = Array.from({ length: 50 }, (_, at) => `ALTER TABLE t ADD c${at}`).join(';');
-    const burst = () => site.steps('burst', [script]);
-    const commits = (await site.history('burst', ...(await site.period(burst)))).slice(-50);
-    const shared = commits.findIndex(({ time }, at) => time === commits[at - 1]?.time);
-    for (const at of [0, shared].filter((one) => one >= 0)) {
-      const caveat =
-        at === 0 ? '' : `, which also lacks ${commits[at - 1].id} of the same millisecond`;
-      t.match(
-        (await undo('burst', commits[at].id, '--yes')).err,
-        `the earlier state${caveat}:\n`,
-        `commit ${at}`,
-      );
-    }
-  },
-);
+t.test('the suggested restore names the commits that share its millisecond', async (t) => {
+  await sql('burst', 'CREATE TABLE t (a)');
+  const script = Array.from({ length: 50 }, (_, at) => `ALTER TABLE t ADD c${at}`).join(';');
+  const burst = () => site.steps('burst', [script]);
+  const commits = (await site.history('burst', ...(await site.period(burst)))).slice(-50);
+  const shared = commits.findIndex(({ time }, at) => time === commits[at - 1]?.time);
+  for (const at of [0, shared].filter((one) => one >= 0)) {
+    const caveat =
+      at === 0 ? '' : `, which also lacks ${commits[at - 1].id} of the same millisecond`;
+    t.match(
+      (await undo('burst', commits[at].id, '--yes')).err,
+      `the earlier state${caveat}:\n`,
+      `commit ${at}`,
+    );
+  }
+});
 
 t.test('the warning about a cascading drop names the commands', async (t) => {
   await sql('warned', shop, 'PRAGMA foreign_keys = ON', 'DROP TABLE users');
@@ -401,100 +384,85 @@ t.test(
   },
 );
 
-t.test(
-  'the child rows that a migration lost come back without the migration',
-  nightlyOnly,
-  async (t) => {
-    const migration = `BEGIN; CREATE TEMP TABLE kept AS SELECT id, name FROM users; DELETE FROM users; DROP TABLE users;
+t.test('the child rows that a migration lost come back without the migration', async (t) => {
+  const migration = `BEGIN; CREATE TEMP TABLE kept AS SELECT id, name FROM users; DELETE FROM users; DROP TABLE users;
     CREATE TABLE users (id INTEGER PRIMARY KEY, name TEXT NOT NULL); INSERT INTO users SELECT * FROM kept; COMMIT`;
-    const id = await mistaken('migrated', shop, migration);
-    const { code, err } = await undo('migrated', id, '--yes');
-    t.match({ code, err }, { code: 1, err: /it altered the table users/ });
-    const { time } = (await site.history('migrated')).at(-1);
-    t.match(
-      err,
-      `restore ${from.join(' ')} --at ${time} --database migrated --as migrated_before ${site.servers.join(' ')}\n`,
-    );
-    t.equal((await undo('migrated', id, '--yes', '--table', 'posts')).code, 0);
-    t.equal(
-      await sql('migrated', posts, 'SELECT * FROM users LIMIT 1', 'SELECT count(*) FROM log'),
-      '3\n1|ann\n3',
-    );
-  },
-);
+  const id = await mistaken('migrated', shop, migration);
+  const { code, err } = await undo('migrated', id, '--yes');
+  t.match({ code, err }, { code: 1, err: /it altered the table users/ });
+  const { time } = (await site.history('migrated')).at(-1);
+  t.match(
+    err,
+    `restore ${from.join(' ')} --at ${time} --database migrated --as migrated_before ${site.servers.join(' ')}\n`,
+  );
+  t.equal((await undo('migrated', id, '--yes', '--table', 'posts')).code, 0);
+  t.equal(
+    await sql('migrated', posts, 'SELECT * FROM users LIMIT 1', 'SELECT count(*) FROM log'),
+    '3\n1|ann\n3',
+  );
+});
 
-t.test(
-  'after ADD COLUMN, the result is that of the history without the mistake',
-  nightlyOnly,
-  async (t) => {
-    const tables = {
-      aliased: '(id INTEGER PRIMARY KEY, v)',
-      keyed: '(id TEXT PRIMARY KEY, v)',
-      clustered: '(v, id PRIMARY KEY) WITHOUT ROWID',
-      typed: '(id INT PRIMARY KEY, v ANY) STRICT',
-    };
-    const columns = ['a TEXT DEFAULT 1', 'b REAL NOT NULL DEFAULT 2', 'g INT AS (v + 1)', 'c INT'];
-    const forAll = (statements) => Object.keys(tables).map(statements).join(';');
-    const setup = forAll(
-      (name) => `CREATE TABLE ${name} ${tables[name]};
+t.test('after ADD COLUMN, the result is that of the history without the mistake', async (t) => {
+  const tables = {
+    aliased: '(id INTEGER PRIMARY KEY, v)',
+    keyed: '(id TEXT PRIMARY KEY, v)',
+    clustered: '(v, id PRIMARY KEY) WITHOUT ROWID',
+    typed: '(id INT PRIMARY KEY, v ANY) STRICT',
+  };
+  const columns = ['a TEXT DEFAULT 1', 'b REAL NOT NULL DEFAULT 2', 'g INT AS (v + 1)', 'c INT'];
+  const forAll = (statements) => Object.keys(tables).map(statements).join(';');
+  const setup = forAll(
+    (name) => `CREATE TABLE ${name} ${tables[name]};
       INSERT INTO ${name} (id, v) VALUES (1, 1), (2, 2), (3, 3)`,
-    );
-    const mistake = forAll(
-      (name) => `INSERT INTO ${name} (id, v) VALUES (4, 4); DELETE FROM ${name} WHERE v = 1;
+  );
+  const mistake = forAll(
+    (name) => `INSERT INTO ${name} (id, v) VALUES (4, 4); DELETE FROM ${name} WHERE v = 1;
       UPDATE ${name} SET v = 0 WHERE v = 2`,
-    );
-    const later = forAll(
-      (name) => `${columns.map((column) => `ALTER TABLE ${name} ADD ${column}`).join(';')};
+  );
+  const later = forAll(
+    (name) => `${columns.map((column) => `ALTER TABLE ${name} ADD ${column}`).join(';')};
       UPDATE ${name} SET a = 'later' WHERE id = 2`,
-    );
-    const id = await mistaken('widened', setup, `BEGIN; ${mistake}; COMMIT`);
-    await sql('widened', later, 'UPDATE aliased SET b = 5 WHERE id = 4');
-    t.match(await undo('widened', id, '--yes'), {
-      code: 1,
-      err: /aliased \(id = 4\): the row has changed since, in b\n.*conflict with 1 row:/,
-    });
-    await sql('widened', 'UPDATE aliased SET b = 2 WHERE id = 4');
-    t.match(await undo('widened', id, '--yes'), { code: 0, err: /the default for a, b, c\)/ });
-    const native = join(site.directory, 'widened.db');
-    sqlite(native, setup, later);
-    const rows = forAll((name) => `SELECT *, typeof(a), typeof(b) FROM ${name} ORDER BY id`);
-    t.equal(sqlite(await site.dump('widened'), rows), sqlite(native, rows));
-  },
-);
+  );
+  const id = await mistaken('widened', setup, `BEGIN; ${mistake}; COMMIT`);
+  await sql('widened', later, 'UPDATE aliased SET b = 5 WHERE id = 4');
+  t.match(await undo('widened', id, '--yes'), {
+    code: 1,
+    err: /aliased \(id = 4\): the row has changed since, in b\n.*conflict with 1 row:/,
+  });
+  await sql('widened', 'UPDATE aliased SET b = 2 WHERE id = 4');
+  t.match(await undo('widened', id, '--yes'), { code: 0, err: /the default for a, b, c\)/ });
+  const native = join(site.directory, 'widened.db');
+  sqlite(native, setup, later);
+  const rows = forAll((name) => `SELECT *, typeof(a), typeof(b) FROM ${name} ORDER BY id`);
+  t.equal(sqlite(await site.dump('widened'), rows), sqlite(native, rows));
+});
 
-t.test(
-  '--kind narrows a commit, with reserved ids and the change feed on',
-  nightlyOnly,
-  async (t) => {
-    const id = await mistaken(
-      'narrowed',
-      shop,
-      "BEGIN; DELETE FROM users WHERE id = 1; INSERT INTO users VALUES (4, 'di', 0); COMMIT",
-    );
-    for (const setting of [
-      ['changes', 'on'],
-      ['transactions', 'concurrent'],
-      ['ids', 'reserved'],
-    ]) {
-      t.equal(
-        (await dqlited(['database', 'set', 'narrowed', ...setting, ...site.servers])).code,
-        0,
-      );
-    }
-    const database = await connect({ servers: [site.daemon.address], database: 'narrowed' });
-    t.teardown(() => database.close());
-    const feed = database.changes({ initial: 'rows' });
-    await feed.next();
-    t.equal((await undo('narrowed', id, '--yes', '--kind', 'delete')).code, 0);
-    t.equal(await sql('narrowed', users), '1ann,2bob,3cy,4di');
-    const { changes } = (await feed.next()).value;
-    t.strictSame(
-      changes.map(({ op, table }) => `${op} ${table}`),
-      ['insert users', 'insert posts'],
-    );
-    await feed.return();
-  },
-);
+t.test('--kind narrows a commit, with reserved ids and the change feed on', async (t) => {
+  const id = await mistaken(
+    'narrowed',
+    shop,
+    "BEGIN; DELETE FROM users WHERE id = 1; INSERT INTO users VALUES (4, 'di', 0); COMMIT",
+  );
+  for (const setting of [
+    ['changes', 'on'],
+    ['transactions', 'concurrent'],
+    ['ids', 'reserved'],
+  ]) {
+    t.equal((await dqlited(['database', 'set', 'narrowed', ...setting, ...site.servers])).code, 0);
+  }
+  const database = await connect({ servers: [site.daemon.address], database: 'narrowed' });
+  t.teardown(() => database.close());
+  const feed = database.changes({ initial: 'rows' });
+  await feed.next();
+  t.equal((await undo('narrowed', id, '--yes', '--kind', 'delete')).code, 0);
+  t.equal(await sql('narrowed', users), '1ann,2bob,3cy,4di');
+  const { changes } = (await feed.next()).value;
+  t.strictSame(
+    changes.map(({ op, table }) => `${op} ${table}`),
+    ['insert users', 'insert posts'],
+  );
+  await feed.return();
+});
 
 t.test(
   'the writes of an exactly-once client do not conflict through its bookkeeping',
@@ -510,23 +478,19 @@ t.test(
   },
 );
 
-t.test(
-  'an import that shrank the database is reversed, across a later import',
-  nightlyOnly,
-  async (t) => {
-    await sql('imported', shop);
-    const small = await site.dump('imported');
-    await sql('imported', 'INSERT INTO log SELECT randomblob(3000) FROM generate_series(1, 300)');
-    const before = await contentOf('imported');
-    const replace = () =>
-      dqlited(['import', 'imported', small, '--skip-check', '--yes', ...site.servers]);
-    const [{ id, tables }] = await site.history('imported', ...(await site.period(replace)));
-    t.strictSame(tables, { log: { inserted: 0, updated: 0, deleted: 300 } });
-    await replace();
-    t.equal((await undo('imported', id, '--yes')).code, 0);
-    t.equal(await contentOf('imported'), before);
-  },
-);
+t.test('an import that shrank the database is reversed, across a later import', async (t) => {
+  await sql('imported', shop);
+  const small = await site.dump('imported');
+  await sql('imported', 'INSERT INTO log SELECT randomblob(3000) FROM generate_series(1, 300)');
+  const before = await contentOf('imported');
+  const replace = () =>
+    dqlited(['import', 'imported', small, '--skip-check', '--yes', ...site.servers]);
+  const [{ id, tables }] = await site.history('imported', ...(await site.period(replace)));
+  t.strictSame(tables, { log: { inserted: 0, updated: 0, deleted: 300 } });
+  await replace();
+  t.equal((await undo('imported', id, '--yes')).code, 0);
+  t.equal(await contentOf('imported'), before);
+});
 
 t.test('what cannot be reversed exactly is refused by name', async (t) => {
   const docs = `CREATE TABLE docs (id INTEGER PRIMARY KEY, body); INSERT INTO docs VALUES (1, 'a'), (2, 'b'), (3, 'c')`;
@@ -617,7 +581,7 @@ t.test('a lost COMMIT, or its lost response, neither fails the undo nor repeats 
   }
 });
 
-t.test('another writer does not make a large undo fail', nightlyOnly, async (t) => {
+t.test('another writer does not make a large undo fail', async (t) => {
   const busy = await siteFor(t, ['--busy-timeout', '0']);
   await busy.sql('app', shop, 'UPDATE posts SET text = randomblob(300000)');
   const period = await busy.period(() => busy.sql('app', 'DELETE FROM posts'));
@@ -632,41 +596,37 @@ t.test('another writer does not make a large undo fail', nightlyOnly, async (t) 
   t.ok(proxy.arm(undefined), 'the other client has tried to write');
 });
 
-t.test(
-  'the commands, and the restore that they suggest, work with S3 and TLS',
-  nightlyOnly,
-  async (t) => {
-    const { endpoint } = await MockBucket.start(t);
-    const authority = await TestAuthority.create(await temporaryDirectory(t));
-    // biome-ignore lint/style/noProcessEnv: the server and the restore find the credentials there
-    Object.assign(process.env, mockEnvironment);
-    const store = ['s3://bucket/path', '--backup-endpoint', endpoint];
-    const certificate = await authority.issue('server', true);
-    const { address } = await daemonFor(t, ['--backup-to', ...store, ...certificate.flags]);
-    const servers = ['--servers', address, ...(await authority.issue('ops', false)).flags];
-    const command = (...args) => dqlited(args, mockEnvironment);
-    const query = async (database, text) =>
-      (await command('sql', ...servers, database, '.mode list', '.headers off', text)).out.trim();
-    const idOf = async (change) => {
-      let id = '';
-      await until(
-        async () => {
-          const { out } = await command('history', 'app', '--from', ...store);
-          id = out.match(new RegExp(`^\\d+(?= .*${change})`, 'm'))?.[0];
-          return id !== undefined;
-        },
-        () => `the archive has "${change}"`,
-      );
-      return id;
-    };
-    const undoing = async (change) =>
-      command('undo', 'app', await idOf(change), '--yes', '--from', ...store, ...servers);
+t.test('the commands, and the restore that they suggest, work with S3 and TLS', async (t) => {
+  const { endpoint } = await MockBucket.start(t);
+  const authority = await TestAuthority.create(await temporaryDirectory(t));
+  // biome-ignore lint/style/noProcessEnv: the server and the restore find the credentials there
+  Object.assign(process.env, mockEnvironment);
+  const store = ['s3://bucket/path', '--backup-endpoint', endpoint];
+  const certificate = await authority.issue('server', true);
+  const { address } = await daemonFor(t, ['--backup-to', ...store, ...certificate.flags]);
+  const servers = ['--servers', address, ...(await authority.issue('ops', false)).flags];
+  const command = (...args) => dqlited(args, mockEnvironment);
+  const query = async (database, text) =>
+    (await command('sql', ...servers, database, '.mode list', '.headers off', text)).out.trim();
+  const idOf = async (change) => {
+    let id = '';
+    await until(
+      async () => {
+        const { out } = await command('history', 'app', '--from', ...store);
+        id = out.match(new RegExp(`^\\d+(?= .*${change})`, 'm'))?.[0];
+        return id !== undefined;
+      },
+      () => `the archive has "${change}"`,
+    );
+    return id;
+  };
+  const undoing = async (change) =>
+    command('undo', 'app', await idOf(change), '--yes', '--from', ...store, ...servers);
 
-    await query('app', `${shop}; DELETE FROM users`);
-    t.match(await undoing('users: 3 deleted'), { code: 0 });
-    await query('app', 'ALTER TABLE users DROP COLUMN score');
-    const [, suggested] = (await undoing('alter table users')).err.match(/dqlited (restore .*)/);
-    await promisify(execFile)(program, suggested.split(' '));
-    t.equal(await query('app_before', 'SELECT sum(score) FROM users'), '5.1');
-  },
-);
+  await query('app', `${shop}; DELETE FROM users`);
+  t.match(await undoing('users: 3 deleted'), { code: 0 });
+  await query('app', 'ALTER TABLE users DROP COLUMN score');
+  const [, suggested] = (await undoing('alter table users')).err.match(/dqlited (restore .*)/);
+  await promisify(execFile)(program, suggested.split(' '));
+  t.equal(await query('app_before', 'SELECT sum(score) FROM users'), '5.1');
+});

@@ -8,7 +8,6 @@ import { root } from '../suites/docs/page.ts';
 import { pythonProgram } from '../suites/interop/tools.ts';
 import { builtDqlited } from '../support/built-program.ts';
 import { sqlite } from '../support/native-sqlite.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { siteFor } from './site.ts';
 
 t.setTimeout(900_000);
@@ -53,7 +52,7 @@ Ticket.objects.create(number=1)`;
   const linesOf = (file) => sqlite(file, '.dump').split('\n').sort();
   t.strictSame(linesOf(await site.dump('app')), linesOf(expected));
 
-  await t.test('a later write by Django leaves a row in doubt', nightlyOnly, async (t) => {
+  await t.test('a later write by Django leaves a row in doubt', async (t) => {
     const [{ id }] = await site.commits('app', "UPDATE auth_user SET email = 'wrong'");
     await manage(
       'shell',

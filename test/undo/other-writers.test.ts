@@ -7,7 +7,7 @@ import { maxNotedRanges } from '../../src/undo/recording/reuse-note.ts';
 import { dqlited } from '../support/command-line.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { sqlite } from '../support/native-sqlite.ts';
-import { nightlyOnly, sampleOf } from '../support/settings.ts';
+import { sampleOf } from '../support/settings.ts';
 import { siteFor } from './site.ts';
 
 t.setTimeout(600_000);
@@ -50,30 +50,26 @@ t.test('the rows of a range return as they were when they were deleted', async (
   t.equal(await rowsOf('range'), '1|10 2|520 3|30');
 });
 
-t.test(
-  '--kind update reverses a REPLACE as 0.5.0 did, and counts its row once',
-  nightlyOnly,
-  async (t) => {
-    const replace = 'REPLACE INTO t VALUES (1, 0)';
-    for (const [database, mistake, expected] of [
-      ['replacing', `${replace}; REPLACE INTO t VALUES (2, 0)`, '1|10 2|20'],
-      ['updating', `${replace}; UPDATE t SET v = 0 WHERE id = 2`, '1|10 2|20'],
-    ]) {
-      const range = await mistaken(database, accounts, mistake);
-      t.match(await undo(database, range, '--yes', '--kind', 'update'), {
-        code: 0,
-        err: /t: restore (2 replaced rows|1 replaced row, revert 1 updated row)\n/,
-      });
-      t.equal(await rowsOf(database), expected);
-    }
-    const family = `${accounts}; CREATE TABLE c (t REFERENCES t)`;
-    const id = await mistaken('adopting', family, replace, 'INSERT INTO c VALUES (1)');
-    t.match(await undo('adopting', id, '--yes', '--kind', 'update'), {
-      code: 1,
-      err: /rows of c refer/,
+t.test('--kind update reverses a REPLACE as 0.5.0 did, and counts its row once', async (t) => {
+  const replace = 'REPLACE INTO t VALUES (1, 0)';
+  for (const [database, mistake, expected] of [
+    ['replacing', `${replace}; REPLACE INTO t VALUES (2, 0)`, '1|10 2|20'],
+    ['updating', `${replace}; UPDATE t SET v = 0 WHERE id = 2`, '1|10 2|20'],
+  ]) {
+    const range = await mistaken(database, accounts, mistake);
+    t.match(await undo(database, range, '--yes', '--kind', 'update'), {
+      code: 0,
+      err: /t: restore (2 replaced rows|1 replaced row, revert 1 updated row)\n/,
     });
-  },
-);
+    t.equal(await rowsOf(database), expected);
+  }
+  const family = `${accounts}; CREATE TABLE c (t REFERENCES t)`;
+  const id = await mistaken('adopting', family, replace, 'INSERT INTO c VALUES (1)');
+  t.match(await undo('adopting', id, '--yes', '--kind', 'update'), {
+    code: 1,
+    err: /rows of c refer/,
+  });
+});
 
 t.test('a row that looks untouched again is a later write, up to the last moment', async (t) => {
   const id = await mistaken('again', accounts, 'UPDATE t SET v = 0');
@@ -89,7 +85,7 @@ t.test('a row that looks untouched again is a later write, up to the last moment
   t.equal(await rowsOf('again'), '1|0 2|0');
 });
 
-t.test('VACUUM changes no row of a table without a key', nightlyOnly, async (t) => {
+t.test('VACUUM changes no row of a table without a key', async (t) => {
   const setup =
     'CREATE TABLE t (at, v); INSERT INTO t VALUES (1, NULL), (1, NULL), (3, 3), (4, 4), (5, 5)';
   const mistake = 'BEGIN; DELETE FROM t WHERE at = 1; UPDATE t SET v = 0 WHERE at = 4; COMMIT';
@@ -111,7 +107,7 @@ t.test('VACUUM changes no row of a table without a key', nightlyOnly, async (t) 
   );
 });
 
-t.test('only transactions that destroy nothing share a commit', nightlyOnly, async (t) => {
+t.test('only transactions that destroy nothing share a commit', async (t) => {
   const destructive = {
     updated: 'UPDATE updated SET v = -v',
     deleted: 'DELETE FROM deleted WHERE id = 1',
@@ -253,7 +249,7 @@ t.test('a script knows the conflicts that only the history shows', async (t) => 
   t.strictSame(run(out), [0, '0\n20\n']);
 });
 
-t.test('other clients write while the rows are uploaded', nightlyOnly, async (t) => {
+t.test('other clients write while the rows are uploaded', async (t) => {
   const setup = `CREATE TABLE log (a); CREATE TABLE t (id INTEGER PRIMARY KEY, v);
     INSERT INTO t SELECT value, iif(value = 900, 'halfway', zeroblob(iif(value % 950 = 1, 1200000, 500))) FROM generate_series(1, 1000)`;
   for (const mode of ['serial', 'concurrent']) {
@@ -272,7 +268,7 @@ t.test('other clients write while the rows are uploaded', nightlyOnly, async (t)
   }
 });
 
-t.test('the upload goes on while another client holds the write lock', nightlyOnly, async (t) => {
+t.test('the upload goes on while another client holds the write lock', async (t) => {
   const setup = `CREATE TABLE t (id INTEGER PRIMARY KEY, v);
     INSERT INTO t SELECT value, zeroblob(500) FROM generate_series(1, 500)`;
   const id = await mistaken('held', setup, 'DELETE FROM t');
@@ -287,32 +283,24 @@ t.test('the upload goes on while another client holds the write lock', nightlyOn
   t.equal(await sql('held', 'SELECT count(*) FROM t'), '501');
 });
 
-t.test(
-  'a row with a new key is not mistaken for a child with the same values',
-  nightlyOnly,
-  async (t) => {
-    const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t ON UPDATE CASCADE, v);
+t.test('a row with a new key is not mistaken for a child with the same values', async (t) => {
+  const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t ON UPDATE CASCADE, v);
     INSERT INTO c SELECT id, id, v FROM t`;
-    const later = 'INSERT INTO c VALUES (3, 102, 0)';
-    const id = await mistaken('rekeyed', setup, 'UPDATE t SET id = id + 100', later);
-    t.match(await undo('rekeyed', id, '--yes', '--skip-conflicts'), { code: 0 });
-    t.equal(await rowsOf('rekeyed'), '1|10 102|20');
-    t.equal(await rowsOf('rekeyed', 'c'), '1|1|10 2|102|20 3|102|0');
-  },
-);
+  const later = 'INSERT INTO c VALUES (3, 102, 0)';
+  const id = await mistaken('rekeyed', setup, 'UPDATE t SET id = id + 100', later);
+  t.match(await undo('rekeyed', id, '--yes', '--skip-conflicts'), { code: 0 });
+  t.equal(await rowsOf('rekeyed'), '1|10 102|20');
+  t.equal(await rowsOf('rekeyed', 'c'), '1|1|10 2|102|20 3|102|0');
+});
 
-t.test(
-  'a later child does not pass to the row that had the id of its parent',
-  nightlyOnly,
-  async (t) => {
-    const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t)`;
-    const reseed = 'DELETE FROM t; INSERT INTO t VALUES (1, 98), (2, 99)';
-    const range = await mistaken('reseeded', setup, reseed, 'INSERT INTO c VALUES (7, 2)');
-    t.match(await undo('reseeded', range, '--yes'), { code: 1, err: /id = 2\): later rows of c/ });
-    t.match(await undo('reseeded', range, '--yes', '--skip-conflicts'), { code: 0 });
-    t.equal(await rowsOf('reseeded'), '1|10 2|99');
-  },
-);
+t.test('a later child does not pass to the row that had the id of its parent', async (t) => {
+  const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t)`;
+  const reseed = 'DELETE FROM t; INSERT INTO t VALUES (1, 98), (2, 99)';
+  const range = await mistaken('reseeded', setup, reseed, 'INSERT INTO c VALUES (7, 2)');
+  t.match(await undo('reseeded', range, '--yes'), { code: 1, err: /id = 2\): later rows of c/ });
+  t.match(await undo('reseeded', range, '--yes', '--skip-conflicts'), { code: 0 });
+  t.equal(await rowsOf('reseeded'), '1|10 2|99');
+});
 
 t.test('a row that one transaction recreates is a later write, and no other row is', async (t) => {
   const shapes = [
@@ -425,7 +413,7 @@ t.test(
   },
 );
 
-t.test('an undo brings back the very row that it restores or updates', nightlyOnly, async (t) => {
+t.test('an undo brings back the very row that it restores or updates', async (t) => {
   const setup = `CREATE TABLE t (id INTEGER PRIMARY KEY, v UNIQUE, w); INSERT INTO t VALUES (1, 10, 0);
     CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t); INSERT INTO c VALUES (7, 1)`;
   await sql('stack', setup);
@@ -442,7 +430,7 @@ t.test('an undo brings back the very row that it restores or updates', nightlyOn
   ]);
 });
 
-t.test('--kind reverses no half of a REPLACE alone', nightlyOnly, async (t) => {
+t.test('--kind reverses no half of a REPLACE alone', async (t) => {
   const mistake =
     'INSERT INTO t VALUES (3, 30); REPLACE INTO t VALUES (1, 11); DELETE FROM t WHERE id = 2';
   const range = await mistaken('halves', accounts, mistake);
@@ -455,19 +443,15 @@ t.test('--kind reverses no half of a REPLACE alone', nightlyOnly, async (t) => {
   t.equal(await rowsOf('halves'), '1|11 2|20');
 });
 
-t.test(
-  'a moved row is not doubled if another table has the same values',
-  nightlyOnly,
-  async (t) => {
-    const setup = `${accounts}; CREATE TABLE u (id INTEGER PRIMARY KEY, v)`;
-    const mistake = 'BEGIN; INSERT INTO u SELECT * FROM t; UPDATE t SET id = id + 10; COMMIT';
-    const id = await mistaken('twins', setup, mistake, 'UPDATE t SET v = 11 WHERE id = 11');
-    t.match(await undo('twins', id, '--yes', '--skip-conflicts'), { code: 0 });
-    t.equal(await rowsOf('twins'), '2|20 11|11');
-  },
-);
+t.test('a moved row is not doubled if another table has the same values', async (t) => {
+  const setup = `${accounts}; CREATE TABLE u (id INTEGER PRIMARY KEY, v)`;
+  const mistake = 'BEGIN; INSERT INTO u SELECT * FROM t; UPDATE t SET id = id + 10; COMMIT';
+  const id = await mistaken('twins', setup, mistake, 'UPDATE t SET v = 11 WHERE id = 11');
+  t.match(await undo('twins', id, '--yes', '--skip-conflicts'), { code: 0 });
+  t.equal(await rowsOf('twins'), '2|20 11|11');
+});
 
-t.test('a chain of shifted ids is skipped at once', nightlyOnly, async (t) => {
+t.test('a chain of shifted ids is skipped at once', async (t) => {
   const setup = `${accounts}; INSERT INTO t SELECT value, -value FROM generate_series(3, 400); CREATE UNIQUE INDEX v ON t (v);
     CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t ON UPDATE CASCADE); INSERT INTO c SELECT id, id FROM t`;
   const id = await mistaken('chain', setup, 'UPDATE t SET id = id - 1');
@@ -507,29 +491,25 @@ t.test('a REPLACE that is rolled back recreates no row', async (t) => {
   ]);
 });
 
-t.test(
-  'history counts the recreated rows of a large table, even unchanged ones',
-  nightlyOnly,
-  async (t) => {
-    for (const [at, shape] of ['', 'WITHOUT ROWID'].entries()) {
-      const count = maxNotedRanges + 9;
-      await sql(
-        `large${at}`,
-        `CREATE TABLE t (id INTEGER PRIMARY KEY, v) ${shape}; INSERT INTO t SELECT value, 5 FROM generate_series(1, ${2 * count})`,
-      );
-      const listed = await commits(
-        `large${at}`,
-        'REPLACE INTO t SELECT * FROM t WHERE id % 1000 = 0; REPLACE INTO t SELECT id, 6 FROM t WHERE id % 2',
-      );
-      t.strictSame(
-        listed.map(({ tables }) => tables.t),
-        [20, count].map((rows) => ({ inserted: rows, updated: 0, deleted: rows })),
-      );
-    }
-  },
-);
+t.test('history counts the recreated rows of a large table, even unchanged ones', async (t) => {
+  for (const [at, shape] of ['', 'WITHOUT ROWID'].entries()) {
+    const count = maxNotedRanges + 9;
+    await sql(
+      `large${at}`,
+      `CREATE TABLE t (id INTEGER PRIMARY KEY, v) ${shape}; INSERT INTO t SELECT value, 5 FROM generate_series(1, ${2 * count})`,
+    );
+    const listed = await commits(
+      `large${at}`,
+      'REPLACE INTO t SELECT * FROM t WHERE id % 1000 = 0; REPLACE INTO t SELECT id, 6 FROM t WHERE id % 2',
+    );
+    t.strictSame(
+      listed.map(({ tables }) => tables.t),
+      [20, count].map((rows) => ({ inserted: rows, updated: 0, deleted: rows })),
+    );
+  }
+});
 
-t.test('a refusal that a reader can foresee needs no write lock', nightlyOnly, async (t) => {
+t.test('a refusal that a reader can foresee needs no write lock', async (t) => {
   const setup = `${accounts}; INSERT INTO t SELECT value, 1 FROM generate_series(3, 5000)`;
   const cases = [
     ['UPDATE t SET v = 0', 'DELETE FROM t WHERE id = 1', /deleted since/],
@@ -550,20 +530,16 @@ t.test('a refusal that a reader can foresee needs no write lock', nightlyOnly, a
   }
 });
 
-t.test(
-  'a child is skipped with a true reason if two deleted parents had its key',
-  nightlyOnly,
-  async (t) => {
-    const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t ON DELETE CASCADE)`;
-    const remove = 'DELETE FROM t WHERE id = 2';
-    const range = await mistaken(
-      'twice',
-      setup,
-      `${remove}; INSERT INTO t VALUES (2, 99); INSERT INTO c VALUES (7, 2); ${remove}`,
-    );
-    t.match(await undo('twice', range, '--yes', '--kind', 'delete', '--skip-conflicts'), {
-      code: 0,
-      err: /c \(id = 7\): its parent row in t is in doubt/,
-    });
-  },
-);
+t.test('a child is skipped with a true reason if two deleted parents had its key', async (t) => {
+  const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, t REFERENCES t ON DELETE CASCADE)`;
+  const remove = 'DELETE FROM t WHERE id = 2';
+  const range = await mistaken(
+    'twice',
+    setup,
+    `${remove}; INSERT INTO t VALUES (2, 99); INSERT INTO c VALUES (7, 2); ${remove}`,
+  );
+  t.match(await undo('twice', range, '--yes', '--kind', 'delete', '--skip-conflicts'), {
+    code: 0,
+    err: /c \(id = 7\): its parent row in t is in doubt/,
+  });
+});

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { contentOfFile, sqlite } from '../support/native-sqlite.ts';
-import { nightlyOnly, sampleOf } from '../support/settings.ts';
+import { sampleOf } from '../support/settings.ts';
 import { siteFor } from './site.ts';
 
 t.setTimeout(600_000);
@@ -117,32 +117,24 @@ t.test('any other index is refused, and --no-strict restores the rows and names 
   }
 });
 
-t.test(
-  'an index matters only if the undo changes what it or its triggers name',
-  nightlyOnly,
-  async (t) => {
-    const labeled = add.replace('new.body', 'new.body || (SELECT tag FROM tags)');
-    const setup = `${posts}; CREATE TABLE labels (tag); INSERT INTO labels VALUES ('!'); CREATE TABLE other (a);
+t.test('an index matters only if the undo changes what it or its triggers name', async (t) => {
+  const labeled = add.replace('new.body', 'new.body || (SELECT tag FROM tags)');
+  const setup = `${posts}; CREATE TABLE labels (tag); INSERT INTO labels VALUES ('!'); CREATE TABLE other (a);
     CREATE VIEW tags AS SELECT tag FROM labels; ${ownText}; ${triggers(labeled, remove)}; ${rows}`;
-    const cases = [
-      ['UPDATE posts SET views = 7', false],
-      ['INSERT INTO other VALUES (1)', false],
-      ["UPDATE labels SET tag = '?'", true],
-      ['DROP TRIGGER added', true],
-      ['DROP VIEW tags', true],
-      ['DELETE FROM search', true],
-    ];
-    for (const [at, [mistake, isRefused]] of cases.entries()) {
-      const name = `concerned${at}`;
-      const { code, err } = await undo(name, await mistaken(name, setup, mistake), '--yes');
-      t.same(
-        [code, err.includes('full-text index search')],
-        [Number(isRefused), isRefused],
-        mistake,
-      );
-    }
-  },
-);
+  const cases = [
+    ['UPDATE posts SET views = 7', false],
+    ['INSERT INTO other VALUES (1)', false],
+    ["UPDATE labels SET tag = '?'", true],
+    ['DROP TRIGGER added', true],
+    ['DROP VIEW tags', true],
+    ['DELETE FROM search', true],
+  ];
+  for (const [at, [mistake, isRefused]] of cases.entries()) {
+    const name = `concerned${at}`;
+    const { code, err } = await undo(name, await mistaken(name, setup, mistake), '--yes');
+    t.same([code, err.includes('full-text index search')], [Number(isRefused), isRefused], mistake);
+  }
+});
 
 t.test('a conflict is reported as such, and skipping it keeps the index in step', async (t) => {
   const id = await mistaken('skipped', mirrored, 'DELETE FROM posts');
@@ -152,14 +144,14 @@ t.test('a conflict is reported as such, and skipping it keeps the index in step'
   t.equal(await sql('skipped', found, "SELECT rowid FROM search('rum')"), 'found 2\n1');
 });
 
-t.test('a refusal that concerns only an index says to fill it again', nightlyOnly, async (t) => {
+t.test('a refusal that concerns only an index says to fill it again', async (t) => {
   const setup = [posts, external, rows, rebuild].join(';');
   const id = await mistaken('emptied', setup, "INSERT INTO search (search) VALUES ('delete-all')");
   const err = /There are no rows to restore, so fill it again\. Nothing was changed\. --table/;
   t.match(await undo('emptied', id, '--yes'), { code: 1, err });
 });
 
-t.test('a refusal does not suggest a --table that was given', nightlyOnly, async (t) => {
+t.test('a refusal does not suggest a --table that was given', async (t) => {
   const id = await mistaken('altered', [posts, rows].join(';'), 'ALTER TABLE posts DROP body');
   const { code, err } = await undo('altered', id, '--yes', '--table', 'posts');
   t.equal(code, 1);
@@ -190,7 +182,7 @@ const shop = `CREATE TABLE users (id INTEGER PRIMARY KEY);
   INSERT INTO users VALUES (1), (2); INSERT INTO orders VALUES (1, 1), (2, 2), (3, 1);
   DELETE FROM users WHERE id = 2`;
 
-t.test('the orphans of an imported file come back', nightlyOnly, async (t) => {
+t.test('the orphans of an imported file come back', async (t) => {
   const file = join(site.directory, 'shop.db');
   sqlite(file, shop);
   t.match(await dqlited(['import', 'imported', file, ...site.servers]), { code: 0 });

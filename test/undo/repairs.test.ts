@@ -9,7 +9,6 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon } from '../support/daemon.ts';
 import { contentOfFile, sqlite } from '../support/native-sqlite.ts';
 import { lastingPort } from '../support/ports.ts';
-import { nightlyOnly } from '../support/settings.ts';
 import { siteFor } from './site.ts';
 
 t.setTimeout(600_000);
@@ -156,7 +155,7 @@ t.test('an archive serves its own cluster and those restored from it, but no oth
     t.match(await undoOn(other, ...flags), { code: 2, err: /belongs to another cluster/ });
   }
 
-  await t.test('a restored cluster needs --across-drop', nightlyOnly, async (t) => {
+  await t.test('a restored cluster needs --across-drop', async (t) => {
     const [directory, port] = [join(site.directory, 'restored'), await lastingPort()];
     t.match(await dqlited(['restore', ...from, directory, '--address', `127.0.0.1:${port}`]), {
       code: 0,

@@ -15,7 +15,6 @@ import { dialWithNode } from '../../src/wire/socket.ts';
 import { auditOf } from '../support/audit.ts';
 import { dqlited } from '../support/command-line.ts';
 import { LibsqlStream, statement } from '../support/libsql.ts';
-import { isNightly, nightlyOnly } from '../support/settings.ts';
 import { suspend } from '../support/suspend.ts';
 import { type Node, TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
@@ -38,8 +37,6 @@ for (let id = 1; id <= 3; id++) await cluster.add(id, never);
 await cluster.untilRoles({ voter: 3 });
 await cluster.untilApplied();
 const servers = cluster.addresses;
-/** The members that restart under load. Until then, they keep their counts to themselves. */
-const restarting: readonly Node[] = isNightly ? cluster.nodes : [];
 const client = await connectCluster({ servers });
 t.teardown(() => client.close());
 
@@ -119,42 +116,33 @@ t.test('a drop reports and audits what no member has sent yet', async (t) => {
   t.match(audited('raw'), [{ rowsReturned: 3 * rows }], 'a drop in SQL');
 });
 
-t.test(
-  'a read that makes a follower catch up counts for the database that it reads',
-  nightlyOnly,
-  async (t) => {
-    const node = await follower();
-    await create('reused');
-    await post(node, 'reused', read);
-    const stream = await HranaSocket.withStream(`ws://${node.address}/reused`);
-    await stream.value(read);
-    suspend(node.process.processId);
-    const answer = stream.value(read);
-    await client.drop('reused');
-    await create('reused');
-    process.kill(node.process.processId, 'SIGCONT');
-    t.equal(await answer, '1');
-    stream.socket.close();
-    t.match(await client.drop('reused'), countsOf(1, 0));
-  },
-);
+t.test('a read that makes a follower catch up counts for the database that it reads', async (t) => {
+  const node = await follower();
+  await create('reused');
+  await post(node, 'reused', read);
+  const stream = await HranaSocket.withStream(`ws://${node.address}/reused`);
+  await stream.value(read);
+  suspend(node.process.processId);
+  const answer = stream.value(read);
+  await client.drop('reused');
+  await create('reused');
+  process.kill(node.process.processId, 'SIGCONT');
+  t.equal(await answer, '1');
+  stream.socket.close();
+  t.match(await client.drop('reused'), countsOf(1, 0));
+});
 
-t.test(
-  'a copy and a new name start at zero, and an import changes nothing',
-  nightlyOnly,
-  async (t) => {
-    const file = join(cluster.base, 'copy.db');
-    await create('first');
-    await readEverywhere('first');
-    await client.copy('first', 'copy');
-    await dqlited(['dump', 'copy', file, '-s', servers.join()]);
-    const load = ['import', 'first', file, '--yes', '-s', servers.join()];
-    t.match(await dqlited(load), { code: 0 });
-    t.match(await command('rename', 'first', 'second'), { err: 'first: 5 statements, 9 rows' });
-    for (const name of ['copy', 'second'])
-      t.match(await client.drop(name), { statements: 0 }, name);
-  },
-);
+t.test('a copy and a new name start at zero, and an import changes nothing', async (t) => {
+  const file = join(cluster.base, 'copy.db');
+  await create('first');
+  await readEverywhere('first');
+  await client.copy('first', 'copy');
+  await dqlited(['dump', 'copy', file, '-s', servers.join()]);
+  const load = ['import', 'first', file, '--yes', '-s', servers.join()];
+  t.match(await dqlited(load), { code: 0 });
+  t.match(await command('rename', 'first', 'second'), { err: 'first: 5 statements, 9 rows' });
+  for (const name of ['copy', 'second']) t.match(await client.drop(name), { statements: 0 }, name);
+});
 
 t.test(
   'the script that creates a database is counted, also under a name that was used',
@@ -198,87 +186,81 @@ t.test('nothing is lost when all servers stop at once', async (t) => {
     executionMs: 0,
   });
   await cluster.stop();
-  await Promise.all(
-    cluster.nodes.map((node) => cluster.start(node, restarting.includes(node) ? never : often)),
-  );
+  await Promise.all(cluster.nodes.map((node) => cluster.start(node, never)));
   t.strictSame(await metered('app'), countsOf(3, 0));
   await cluster.untilApplied();
 });
 
-t.test(
-  'the meter equals the counts of the clients through transfers and restarts',
-  nightlyOnly,
-  async (t) => {
-    await client.configure('app', { transactions: 'concurrent' });
-    const done = { reads: 3, writes: 0, others: 0 };
-    const direct = await connect({ servers, database: 'app' });
-    const spread = await connect({ servers, database: 'app', readFrom: 'all' });
-    t.teardown(() => [direct, spread].map((database) => database.close()));
-    const expectOk = (outcome: unknown): void => {
-      if (/"code"|"closed"/.test(JSON.stringify(outcome))) throw new Error(JSON.stringify(outcome));
+t.test('the meter equals the counts of the clients through transfers and restarts', async (t) => {
+  await client.configure('app', { transactions: 'concurrent' });
+  const done = { reads: 3, writes: 0, others: 0 };
+  const direct = await connect({ servers, database: 'app' });
+  const spread = await connect({ servers, database: 'app', readFrom: 'all' });
+  t.teardown(() => [direct, spread].map((database) => database.close()));
+  const expectOk = (outcome: unknown): void => {
+    if (/"code"|"closed"/.test(JSON.stringify(outcome))) throw new Error(JSON.stringify(outcome));
+  };
+  const steps = ['BEGIN', read, write, 'COMMIT'].map((sql) => ({ stmt: statement(sql) }));
+  // With a signal, a read is not pipelined. The client repeats a pipelined read if it is slow.
+  const alone = { signal: new AbortController().signal };
+  /** Each of these reads once and writes once, and returns the number of its other statements. */
+  const visits: ((node: Node) => Promise<number | undefined>)[] = [
+    async () => void (await Promise.all([direct.query(read, [], alone), direct.exec(write)])),
+    async () => void (await Promise.all([spread.query(read, [], alone), spread.exec(write)])),
+    async (node) => void (await Promise.all([read, write].map((sql) => post(node, 'app', sql)))),
+    async (node) => void (await post(node, 'app', `${read}; ${write}`)),
+    async ({ address }) => {
+      const stream = new LibsqlStream(`http://${address}/app`);
+      expectOk(await stream.send({ type: 'batch', batch: { steps } }, { type: 'close' }));
+      return 2;
+    },
+    async ({ address }) => {
+      const socket = await HranaSocket.withStream(`ws://${address}/app`);
+      for (const sql of [read, write]) expectOk(await socket.value(sql));
+      socket.socket.close();
+    },
+  ];
+  const visitAll = () =>
+    Promise.all(
+      cluster.running.flatMap((node) =>
+        visits.map(async (visit) => {
+          const others = await visit(node);
+          done.others += others ?? 0;
+          done.reads++;
+          done.writes++;
+        }),
+      ),
+    );
+  let last = await metered('app');
+  const checkRises = async (when: string): Promise<void> => {
+    const now = await metered('app');
+    t.ok(now.statements >= last.statements, `${when}: ${last.statements}, ${now.statements}`);
+    last = now;
+  };
+  const transfer = async (): Promise<void> => {
+    let isOver = false;
+    const load = async (): Promise<void> => {
+      do await visitAll();
+      while (!isOver);
     };
-    const steps = ['BEGIN', read, write, 'COMMIT'].map((sql) => ({ stmt: statement(sql) }));
-    // With a signal, a read is not pipelined. The client repeats a pipelined read if it is slow.
-    const alone = { signal: new AbortController().signal };
-    /** Each of these reads once and writes once, and returns the number of its other statements. */
-    const visits: ((node: Node) => Promise<number | undefined>)[] = [
-      async () => void (await Promise.all([direct.query(read, [], alone), direct.exec(write)])),
-      async () => void (await Promise.all([spread.query(read, [], alone), spread.exec(write)])),
-      async (node) => void (await Promise.all([read, write].map((sql) => post(node, 'app', sql)))),
-      async (node) => void (await post(node, 'app', `${read}; ${write}`)),
-      async ({ address }) => {
-        const stream = new LibsqlStream(`http://${address}/app`);
-        expectOk(await stream.send({ type: 'batch', batch: { steps } }, { type: 'close' }));
-        return 2;
-      },
-      async ({ address }) => {
-        const socket = await HranaSocket.withStream(`ws://${address}/app`);
-        for (const sql of [read, write]) expectOk(await socket.value(sql));
-        socket.socket.close();
-      },
-    ];
-    const visitAll = () =>
-      Promise.all(
-        cluster.running.flatMap((node) =>
-          visits.map(async (visit) => {
-            const others = await visit(node);
-            done.others += others ?? 0;
-            done.reads++;
-            done.writes++;
-          }),
-        ),
-      );
-    let last = await metered('app');
-    const checkRises = async (when: string): Promise<void> => {
-      const now = await metered('app');
-      t.ok(now.statements >= last.statements, `${when}: ${last.statements}, ${now.statements}`);
-      last = now;
-    };
-    const transfer = async (): Promise<void> => {
-      let isOver = false;
-      const load = async (): Promise<void> => {
-        do await visitAll();
-        while (!isOver);
-      };
-      const to = BigInt((await follower()).id);
-      const moved = pause(30).then(() => cluster.members.transfer(to));
-      await Promise.all([load(), moved.finally(() => (isOver = true))]);
-    };
-    for (const node of restarting) {
-      await transfer();
-      await checkRises('a transfer');
-      await node.process.stop();
-      await visitAll();
-      await cluster.start(node, often);
-      await cluster.untilApplied();
-      await visitAll();
-      await checkRises('a restart');
-    }
-    const wanted = countsOf(done.reads, done.writes, done.others);
-    t.strictSame(await settled('app', wanted), wanted);
-    t.match(await direct.query('SELECT value FROM counters'), [{ value: done.writes }]);
-  },
-);
+    const to = BigInt((await follower()).id);
+    const moved = pause(30).then(() => cluster.members.transfer(to));
+    await Promise.all([load(), moved.finally(() => (isOver = true))]);
+  };
+  for (const node of cluster.nodes) {
+    await transfer();
+    await checkRises('a transfer');
+    await node.process.stop();
+    await visitAll();
+    await cluster.start(node, often);
+    await cluster.untilApplied();
+    await visitAll();
+    await checkRises('a restart');
+  }
+  const wanted = countsOf(done.reads, done.writes, done.others);
+  t.strictSame(await settled('app', wanted), wanted);
+  t.match(await direct.query('SELECT value FROM counters'), [{ value: done.writes }]);
+});
 
 t.test('a transaction that is replayed after a conflict or a transfer counts once', async (t) => {
   await create('replayed');
@@ -330,28 +312,24 @@ t.test(
   },
 );
 
-t.test(
-  'a kill loses only the last interval of that member, and a removal nothing',
-  nightlyOnly,
-  async (t) => {
-    await create('kept');
-    await readEverywhere('kept');
-    await settled('kept', countsOf(3, 0));
-    const killed = await cluster.leader();
-    await readEverywhere('kept');
-    await cluster.kill([killed]);
-    const after = await settled('kept', countsOf(5, 0));
-    const possible = [countsOf(5, 0), countsOf(6, 0)];
-    t.ok(
-      possible.some((counts) => isDeepStrictEqual(counts, after)),
-      JSON.stringify(after),
-    );
+t.test('a kill loses only the last interval of that member, and a removal nothing', async (t) => {
+  await create('kept');
+  await readEverywhere('kept');
+  await settled('kept', countsOf(3, 0));
+  const killed = await cluster.leader();
+  await readEverywhere('kept');
+  await cluster.kill([killed]);
+  const after = await settled('kept', countsOf(5, 0));
+  const possible = [countsOf(5, 0), countsOf(6, 0)];
+  t.ok(
+    possible.some((counts) => isDeepStrictEqual(counts, after)),
+    JSON.stringify(after),
+  );
 
-    await cluster.start(killed, never);
-    await cluster.untilApplied();
-    await post(killed, 'kept', read);
-    await cluster.members.remove(BigInt(killed.id));
-    await cluster.kill([killed]);
-    t.equal((await metered('kept')).statements, after.statements + 1);
-  },
-);
+  await cluster.start(killed, never);
+  await cluster.untilApplied();
+  await post(killed, 'kept', read);
+  await cluster.members.remove(BigInt(killed.id));
+  await cluster.kill([killed]);
+  t.equal((await metered('kept')).statements, after.statements + 1);
+});

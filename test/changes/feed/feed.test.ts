@@ -7,7 +7,6 @@ import { finishAside, markAside } from '../../../src/storage/directory/set-aside
 import { dqlited } from '../../support/command-line.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort } from '../../support/server-process.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { ask } from '../../support/web-client.ts';
@@ -232,23 +231,19 @@ t.test('the feed is on disk before a snapshot passes it, and knows its history',
   t.notOk((await readdir(aside)).includes('changes'));
 });
 
-t.test(
-  'old commits expire, and a cursor without later commits stays valid',
-  nightlyOnly,
-  async (t) => {
-    const { address } = await serverFor(t, ['--changes-keep', '1s']);
-    const before = await withFeed(address, 'app');
-    await sql(address, 'app', 'INSERT INTO t(n) VALUES (1)');
-    const behind = await cursorNow(address, 'app');
-    await until(
-      async () => (await statusOf(address, `app/changes?after=${before}`)) === 410,
-      () => 'the commit expires',
-    );
-    t.equal(await statusOf(address, `app/changes?after=${behind}`), 200);
-  },
-);
+t.test('old commits expire, and a cursor without later commits stays valid', async (t) => {
+  const { address } = await serverFor(t, ['--changes-keep', '1s']);
+  const before = await withFeed(address, 'app');
+  await sql(address, 'app', 'INSERT INTO t(n) VALUES (1)');
+  const behind = await cursorNow(address, 'app');
+  await until(
+    async () => (await statusOf(address, `app/changes?after=${before}`)) === 410,
+    () => 'the commit expires',
+  );
+  t.equal(await statusOf(address, `app/changes?after=${behind}`), 200);
+});
 
-t.test('the oldest commits leave when the feeds are too large', nightlyOnly, async (t) => {
+t.test('the oldest commits leave when the feeds are too large', async (t) => {
   const { address } = await serverFor(t, ['--changes-max-size', '100KiB']);
   const cursors = [await withFeed(address, 'app')];
   for (let n = 0; n < 20; n++) {
@@ -262,7 +257,7 @@ t.test('the oldest commits leave when the feeds are too large', nightlyOnly, asy
   t.equal((await linesAfter(address, 'app', cursors[11], '"id":20')).length, 9);
 });
 
-t.test('a damaged file of the feed comes from another server', nightlyOnly, async (t) => {
+t.test('a damaged file of the feed comes from another server', async (t) => {
   const cluster = await TestCluster.of(t, 3, ['--snapshot-threshold', '8']);
   const [first, second] = cluster.nodes;
   const cursor = await withFeed(first.address, 'app');

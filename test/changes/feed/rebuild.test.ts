@@ -11,13 +11,7 @@ import { cNodeMissing } from '../../suites/interop/c-node.ts';
 import { MixedCluster } from '../../suites/mixed/mixed-cluster.ts';
 import { errorLines, temporaryDirectory } from '../../support/daemon.ts';
 import { Listed, untilThreeVoters } from '../../support/listed.ts';
-import {
-  isNightly,
-  nightlyOnly,
-  numberSetting,
-  sampleOf,
-  testSeed,
-} from '../../support/settings.ts';
+import { isNightly, numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
 import { SqlConnection, WireFailure } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
 import { randomProgram } from '../diff/program.ts';
@@ -221,7 +215,7 @@ t.test(
 
 t.test(
   'the feed continues under a C leader, and after its snapshot',
-  { skip: nightlyOnly.skip || (cNodeMissing() ?? false) },
+  { skip: cNodeMissing() ?? false },
   async (t) => {
     const cluster = await MixedCluster.create(t, { firstPort: 22860, latencyMs: 200 });
     const [first, second] = [await cluster.add('dqlited'), await cluster.add('dqlited')];

@@ -13,7 +13,7 @@ import { daemonFor, program, temporaryDirectory } from '../../support/daemon.ts'
 import { packageModule } from '../../support/embedded.ts';
 import { outside } from '../../support/outside.ts';
 import { freePort } from '../../support/server-process.ts';
-import { nightlyOnly } from '../../support/settings.ts';
+import { ciOnly } from '../../support/settings.ts';
 import { metricOf } from '../../support/subscriber.ts';
 import { TokenSigner } from '../../support/tokens.ts';
 import { until } from '../../support/until.ts';
@@ -195,7 +195,7 @@ t.test('changes gives whole commits once, and continues after the last one', asy
 
 t.test(
   'it works in an embedded server, and with certificates, passwords and tokens',
-  nightlyOnly,
+  ciOnly,
   async (t) => {
     const directory = await temporaryDirectory(t);
     const authority = await TestAuthority.create(directory);

@@ -6,7 +6,7 @@ import { connect } from '../../../src/client/index.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { packageModule } from '../../support/embedded.ts';
 import { outside } from '../../support/outside.ts';
-import { isNightly, nightlyOnly, numberSetting } from '../../support/settings.ts';
+import { numberSetting } from '../../support/settings.ts';
 import { metricOf, Subscriber } from '../../support/subscriber.ts';
 import { suspend } from '../../support/suspend.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
@@ -70,34 +70,30 @@ t.test('three servers', async (t) => {
     }
   });
 
-  await t.test(
-    'a server that is cut off ends its queries, and the others continue',
-    nightlyOnly,
-    async (t) => {
-      const leader = await cluster.leader();
-      const cutOff = clients[cluster.servers.indexOf(leader)] as Subscriber;
-      const before = n;
-      await cutOff.until(lineOf(before));
-      const untilEvents = eventSource(t, `http://${leader.address}/app/changes`);
-      await untilEvents(/cursor/);
-      cluster.partition(leader);
-      // The partitioned leader cannot commit this write, so no subscriber may see it.
-      void ask(`http://${leader.address}/app`, { body: 'UPDATE t SET n = -1' }).catch(() => {});
-      await until(
-        () => cluster.servers.some((server) => server !== leader && server.isLeader),
-        () => 'another leader',
-      );
-      await increment();
-      for (const client of clients) if (client !== cutOff) await client.until(lineOf(n));
-      t.equal(await cutOff.ending(), 'NO_LEADER');
-      t.equal(cutOff.lines.at(-2), lineOf(before));
-      // Wait for two NO_LEADER errors. The second is the response to a reconnection attempt, and
-      // the EventSource must keep trying to reconnect even after such a response.
-      await untilEvents(/NO_LEADER.*NO_LEADER/s);
-      cluster.heal();
-      await untilEvents(new RegExp(`"new":{"n":${n}}`));
-    },
-  );
+  await t.test('a server that is cut off ends its queries, and the others continue', async (t) => {
+    const leader = await cluster.leader();
+    const cutOff = clients[cluster.servers.indexOf(leader)] as Subscriber;
+    const before = n;
+    await cutOff.until(lineOf(before));
+    const untilEvents = eventSource(t, `http://${leader.address}/app/changes`);
+    await untilEvents(/cursor/);
+    cluster.partition(leader);
+    // The partitioned leader cannot commit this write, so no subscriber may see it.
+    void ask(`http://${leader.address}/app`, { body: 'UPDATE t SET n = -1' }).catch(() => {});
+    await until(
+      () => cluster.servers.some((server) => server !== leader && server.isLeader),
+      () => 'another leader',
+    );
+    await increment();
+    for (const client of clients) if (client !== cutOff) await client.until(lineOf(n));
+    t.equal(await cutOff.ending(), 'NO_LEADER');
+    t.equal(cutOff.lines.at(-2), lineOf(before));
+    // Wait for two NO_LEADER errors. The second is the response to a reconnection attempt, and
+    // the EventSource must keep trying to reconnect even after such a response.
+    await untilEvents(/NO_LEADER.*NO_LEADER/s);
+    cluster.heal();
+    await untilEvents(new RegExp(`"new":{"n":${n}}`));
+  });
 
   await t.test('our client continues when its server is killed, and never goes back', async (t) => {
     const first = n;
@@ -145,42 +141,36 @@ t.test('three servers', async (t) => {
 });
 
 t.test('servers in processes', async (t) => {
-  // Only tests of the nightly run need a follower.
-  const voter = isNightly ? 3 : 1;
-  const cluster = await TestCluster.of(t, voter, ['--voters', String(voter), '--standbys', '0']);
+  const cluster = await TestCluster.of(t, 3, ['--voters', '3', '--standbys', '0']);
   const spare = await cluster.add();
   // Promote the spare temporarily, because it learns of the other members only by receiving the
   // log. The leader will demote it again.
   await cluster.members.assign(BigInt(spare.id), 'standby', AbortSignal.timeout(60_000));
-  await cluster.untilRoles({ voter, spare: 1 });
+  await cluster.untilRoles({ voter: 3, spare: 1 });
   const leader = await cluster.leader();
-  const follower = cluster.nodes.find((node) => node !== leader && node !== spare) ?? leader;
+  const follower = cluster.nodes.find((node) => node !== leader && node !== spare);
   const run = (body: string) => ask(`http://${leader.address}/app`, { body });
   const on = ({ address }: { address: string }, sql: string) =>
     Subscriber.open(t, `http://${address}/app/live`, sql);
 
-  await t.test(
-    'a follower waits for the first write, and knows the pages',
-    nightlyOnly,
-    async (t) => {
-      const tables = await on(follower, 'SELECT count(*) AS n FROM sqlite_schema');
-      await run(counter);
-      await tables.until(lineOf(2));
-      const watched = await on(follower, 'SELECT n FROM t');
-      const other = await on(follower, 'SELECT count(*) AS n FROM other');
-      const runs = () => metricOf(follower.address, 'dqlited_live_query_runs_total');
-      const before = await runs();
-      for (let n = 1; n <= 10; n++) {
-        await run('INSERT INTO other VALUES (1)');
-        await other.until(lineOf(n));
-      }
-      // Each of the ten writes affects only one of the three live queries, so about 10 reruns are
-      // expected, versus 30 if every query reran each time. Accept fewer than 20, because a busy
-      // machine can cause a few extra ones.
-      t.ok((await runs()) - before < 20);
-      t.strictSame(watched.lines, [lineOf(0)]);
-    },
-  );
+  await t.test('a follower waits for the first write, and knows the pages', async (t) => {
+    const tables = await on(follower, 'SELECT count(*) AS n FROM sqlite_schema');
+    await run(counter);
+    await tables.until(lineOf(2));
+    const watched = await on(follower, 'SELECT n FROM t');
+    const other = await on(follower, 'SELECT count(*) AS n FROM other');
+    const runs = () => metricOf(follower.address, 'dqlited_live_query_runs_total');
+    const before = await runs();
+    for (let n = 1; n <= 10; n++) {
+      await run('INSERT INTO other VALUES (1)');
+      await other.until(lineOf(n));
+    }
+    // Each of the ten writes affects only one of the three live queries, so about 10 reruns are
+    // expected, versus 30 if every query reran each time. Accept fewer than 20, because a busy
+    // machine can cause a few extra ones.
+    t.ok((await runs()) - before < 20);
+    t.strictSame(watched.lines, [lineOf(0)]);
+  });
 
   await t.test('a spare, which gets no entries, asks the leader', async (t) => {
     await run('CREATE TABLE IF NOT EXISTS t AS SELECT 0 AS n');
@@ -210,7 +200,7 @@ t.test('servers in processes', async (t) => {
     t.equal(await second.ending(), 'NOT_FOUND');
   });
 
-  await t.test('our client leaves a server that has fallen silent', nightlyOnly, async (t) => {
+  await t.test('our client leaves a server that has fallen silent', async (t) => {
     const database = await connect({ servers: [follower.address], database: 'app' });
     t.teardown(() => database.close());
     const results = database.live('SELECT n FROM t');

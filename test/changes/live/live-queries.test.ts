@@ -11,7 +11,7 @@ import { StoppableClock } from '../../security/stoppable-clock.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { replaceFile } from '../../support/replace-file.ts';
-import { ciOnly, nightlyOnly, numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
+import { ciOnly, numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
 import { metricOf, Subscriber } from '../../support/subscriber.ts';
 import { inSeconds, TokenSigner } from '../../support/tokens.ts';
 import { until } from '../../support/until.ts';
@@ -136,44 +136,40 @@ t.test('a one-row write sends each subscriber of a 1 MB result less than 1 KB', 
   await clients[0]?.until(/^{"columns":\["id","m","pad"\]/);
 });
 
-t.test(
-  'a reader of patches that falls behind still ends up with the right rows',
-  nightlyOnly,
-  async (t) => {
-    await run(
-      'behind',
-      `CREATE TABLE t (id INTEGER PRIMARY KEY, n, pad);
+t.test('a reader of patches that falls behind still ends up with the right rows', async (t) => {
+  await run(
+    'behind',
+    `CREATE TABLE t (id INTEGER PRIMARY KEY, n, pad);
        ${numbers(8)} INSERT INTO t SELECT i, 0, hex(zeroblob(200000)) FROM n`,
+  );
+  const subscribe = () => live(t, 'behind', 'SELECT * FROM t', '?format=patch');
+  const [slow, quick] = [await subscribe(), await subscribe()];
+  const rowsOf = ({ lines }: Subscriber): unknown[][] =>
+    lines
+      .map((line) => JSON.parse(line))
+      .reduce((rows, line) => line.rows ?? applyPatch(rows, line.patch), []);
+  const untilNumbers = (client: Subscriber, wanted: string) =>
+    until(
+      () =>
+        rowsOf(client)
+          .map(([, n]) => n)
+          .join() === wanted,
+      () => wanted,
     );
-    const subscribe = () => live(t, 'behind', 'SELECT * FROM t', '?format=patch');
-    const [slow, quick] = [await subscribe(), await subscribe()];
-    const rowsOf = ({ lines }: Subscriber): unknown[][] =>
-      lines
-        .map((line) => JSON.parse(line))
-        .reduce((rows, line) => line.rows ?? applyPatch(rows, line.patch), []);
-    const untilNumbers = (client: Subscriber, wanted: string) =>
-      until(
-        () =>
-          rowsOf(client)
-            .map(([, n]) => n)
-            .join() === wanted,
-        () => wanted,
-      );
-    slow.response.pause();
-    // While the slow subscriber is paused, cycle through values so that earlier results recur, and
-    // make more changes than the server retains patches for.
-    for (let i = 1; i < 30; i++) {
-      await run('behind', `UPDATE t SET n = ${i % 3} WHERE id = ${i < 28 ? 1 : i - 26}`);
-      await until(
-        () => quick.lines.length === i + 1,
-        () => `result ${i}`,
-      );
-    }
-    slow.response.resume();
-    for (const client of [quick, slow]) await untilNumbers(client, '0,1,2,0,0,0,0,0');
-    t.ok(quick.lines.slice(1).every((line) => line.startsWith('{"patch"')));
-  },
-);
+  slow.response.pause();
+  // While the slow subscriber is paused, cycle through values so that earlier results recur, and
+  // make more changes than the server retains patches for.
+  for (let i = 1; i < 30; i++) {
+    await run('behind', `UPDATE t SET n = ${i % 3} WHERE id = ${i < 28 ? 1 : i - 26}`);
+    await until(
+      () => quick.lines.length === i + 1,
+      () => `result ${i}`,
+    );
+  }
+  slow.response.resume();
+  for (const client of [quick, slow]) await untilNumbers(client, '0,1,2,0,0,0,0,0');
+  t.ok(quick.lines.slice(1).every((line) => line.startsWith('{"patch"')));
+});
 
 t.test('bad requests get an error, and nothing is written', async (t) => {
   const refusals = [
@@ -309,36 +305,32 @@ t.test('after random writes, each query has the result that a read gives', async
   t.ok(clients.some(({ lines }) => lines.length > 2));
 });
 
-t.test(
-  'a client that does not read holds up nobody, and then gets the last result',
-  nightlyOnly,
-  async (t) => {
-    await run('slow', 'CREATE TABLE t (n); INSERT INTO t VALUES (0)');
-    const sql = 'SELECT n, hex(zeroblob(1000000)) AS pad FROM t';
-    const [slow, quick] = [await live(t, 'slow', sql), await live(t, 'slow', sql)];
-    const endless = request(`${base}/slow/live`, { method: 'POST' }).on('error', () => {});
-    endless.end(`${numbers(1e12)} SELECT count(*) FROM n`);
-    slow.response.pause();
-    for (let n = 1; n <= 20; n++) {
-      await run('slow', `UPDATE t SET n = ${n}`);
-      await quick.until(new RegExp(`^{"rows":\\[{"n":${n},`));
-    }
-    t.ok((await metricOf(server.address, 'dqlited_live_query_memory_bytes')) < 7_000_000);
-    slow.response.resume();
-    await slow.until(/^{"rows":\[{"n":20,/);
-    t.ok(slow.lines.length < 20, `${slow.lines.length} lines`);
+t.test('a client that does not read holds up nobody, and then gets the last result', async (t) => {
+  await run('slow', 'CREATE TABLE t (n); INSERT INTO t VALUES (0)');
+  const sql = 'SELECT n, hex(zeroblob(1000000)) AS pad FROM t';
+  const [slow, quick] = [await live(t, 'slow', sql), await live(t, 'slow', sql)];
+  const endless = request(`${base}/slow/live`, { method: 'POST' }).on('error', () => {});
+  endless.end(`${numbers(1e12)} SELECT count(*) FROM n`);
+  slow.response.pause();
+  for (let n = 1; n <= 20; n++) {
+    await run('slow', `UPDATE t SET n = ${n}`);
+    await quick.until(new RegExp(`^{"rows":\\[{"n":${n},`));
+  }
+  t.ok((await metricOf(server.address, 'dqlited_live_query_memory_bytes')) < 7_000_000);
+  slow.response.resume();
+  await slow.until(/^{"rows":\[{"n":20,/);
+  t.ok(slow.lines.length < 20, `${slow.lines.length} lines`);
 
-    endless.destroy();
-    for (const { response } of [slow, quick]) response.destroy();
-    await until(
-      async () =>
-        (await metricOf(server.address, 'dqlited_requests_running')) === 0 &&
-        (await metricOf(server.address, 'dqlited_live_query_memory_bytes')) === 0 &&
-        (await metricOf(server.address, 'dqlited_client_memory_bytes')) < 100_000,
-      () => 'the endless query has ended with its client, and the memory is free',
-    );
-  },
-);
+  endless.destroy();
+  for (const { response } of [slow, quick]) response.destroy();
+  await until(
+    async () =>
+      (await metricOf(server.address, 'dqlited_requests_running')) === 0 &&
+      (await metricOf(server.address, 'dqlited_live_query_memory_bytes')) === 0 &&
+      (await metricOf(server.address, 'dqlited_client_memory_bytes')) < 100_000,
+    () => 'the endless query has ended with its client, and the memory is free',
+  );
+});
 
 t.test('a reader that has stalled for --query-stall-timeout is dropped', ciOnly, async (t) => {
   await untilOpen(0);

@@ -4,7 +4,6 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
 import type { RaftOptions } from '../../../src/raft/options.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { directoryFor, TestServer } from './raft-servers.ts';
 
@@ -81,42 +80,38 @@ t.test(
   },
 );
 
-t.test(
-  'leadership can be transferred, and a new member gets a snapshot',
-  nightlyOnly,
-  async (t) => {
-    const servers = await clusterFor(t, 2, { snapshotThreshold: 16, snapshotTrailing: 4 });
-    const first = await leaderOf(servers);
-    const second = servers.find((server) => server !== first);
-    if (second === undefined) throw new Error('the cluster has two servers');
-    for (let i = 0; i < 100; i++) {
-      first.propose(`command ${i}`);
-      await first.machine.until(() => first.machine.commands.length === i + 1);
-    }
-    await first.host.consensus.transfer(second.id);
-    await second.machine.until(() => second.machine.newest?.ready === true);
-    t.equal(second.machine.newest?.leader?.id, second.id);
-    await until(
-      async () => ((await second.host.status()).raft?.snapshotIndex ?? 0) > 0,
-      () => 'the new leader has compacted its log',
-    );
+t.test('leadership can be transferred, and a new member gets a snapshot', async (t) => {
+  const servers = await clusterFor(t, 2, { snapshotThreshold: 16, snapshotTrailing: 4 });
+  const first = await leaderOf(servers);
+  const second = servers.find((server) => server !== first);
+  if (second === undefined) throw new Error('the cluster has two servers');
+  for (let i = 0; i < 100; i++) {
+    first.propose(`command ${i}`);
+    await first.machine.until(() => first.machine.commands.length === i + 1);
+  }
+  await first.host.consensus.transfer(second.id);
+  await second.machine.until(() => second.machine.newest?.ready === true);
+  t.equal(second.machine.newest?.leader?.id, second.id);
+  await until(
+    async () => ((await second.host.status()).raft?.snapshotIndex ?? 0) > 0,
+    () => 'the new leader has compacted its log',
+  );
 
-    const third = new TestServer(3n);
-    const { address } = await third.listen();
-    third.directory = await directoryFor(t, []);
-    t.teardown(() => third.stop());
-    await third.start();
-    const { consensus } = second.host;
-    await consensus.change({ kind: 'add', id: third.id, address });
-    await consensus.change({ kind: 'assign', id: third.id, role: 'voter' });
-    await third.machine.until(() => third.machine.commands.length === 100);
-    t.same(third.machine.commands, second.machine.commands);
-    t.ok(third.machine.restores > 0, 'the commands came in a snapshot');
-    await t.rejects(consensus.change({ kind: 'add', id: third.id, address }), {
-      code: 'duplicateServerId',
-    });
-  },
-);
+  const third = new TestServer(3n);
+  const { address } = await third.listen();
+  third.directory = await directoryFor(t, []);
+  t.teardown(() => third.stop());
+  await third.start();
+  const { consensus } = second.host;
+  await consensus.change({ kind: 'add', id: third.id, address });
+  await consensus.change({ kind: 'assign', id: third.id, role: 'voter' });
+  await third.machine.until(() => third.machine.commands.length === 100);
+  t.same(third.machine.commands, second.machine.commands);
+  t.ok(third.machine.restores > 0, 'the commands came in a snapshot');
+  await t.rejects(consensus.change({ kind: 'add', id: third.id, address }), {
+    code: 'duplicateServerId',
+  });
+});
 
 t.test(
   'while the main thread is blocked, its server still leads and still replicates',

@@ -3,7 +3,6 @@
 import { connect as dial } from 'node:net';
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { failureOf, SqlConnection } from '../../support/sql-connection.ts';
 import { frame, handshake, request, WireConnection } from '../../support/wire.ts';
 
@@ -43,30 +42,26 @@ t.test('with too many connections, the server closes those without a request', a
   for (const wire of [withRequest, ...silent]) wire.destroy();
 });
 
-t.test(
-  'at --max-connections clients get an error, but another server can join',
-  nightlyOnly,
-  async (t) => {
-    const { port, address } = await daemonFor(t, ['--max-connections', '2']);
-    const clients = [await SqlConnection.open(port, 'app'), await SqlConnection.open(port, 'app')];
-    await t.rejects(SqlConnection.open(port, 'app'), {
-      code: 14,
-      message: 'too many connections: see --max-connections',
-    });
-    const withoutDatabase: WireConnection[] = [];
-    for (let i = 0; i < 100; i++) withoutDatabase.push(await asking(port));
-    t.ok(await closed(withoutDatabase[0] as WireConnection), 'the oldest connection is closed');
+t.test('at --max-connections clients get an error, but another server can join', async (t) => {
+  const { port, address } = await daemonFor(t, ['--max-connections', '2']);
+  const clients = [await SqlConnection.open(port, 'app'), await SqlConnection.open(port, 'app')];
+  await t.rejects(SqlConnection.open(port, 'app'), {
+    code: 14,
+    message: 'too many connections: see --max-connections',
+  });
+  const withoutDatabase: WireConnection[] = [];
+  for (let i = 0; i < 100; i++) withoutDatabase.push(await asking(port));
+  t.ok(await closed(withoutDatabase[0] as WireConnection), 'the oldest connection is closed');
 
-    // The new server becomes ready once the leader has added it and sent it the log.
-    const server = await daemonFor(t, ['--id', '2', '--join', address]);
-    t.ok(server.running);
-    for (const client of clients) t.same(await client.query('SELECT 1'), [[1n]]);
-    for (const wire of withoutDatabase) wire.destroy();
-    for (const client of clients) client.close();
-  },
-);
+  // The new server becomes ready once the leader has added it and sent it the log.
+  const server = await daemonFor(t, ['--id', '2', '--join', address]);
+  t.ok(server.running);
+  for (const client of clients) t.same(await client.query('SELECT 1'), [[1n]]);
+  for (const wire of withoutDatabase) wire.destroy();
+  for (const client of clients) client.close();
+});
 
-t.test('a client whose message is too large can read the error', nightlyOnly, async (t) => {
+t.test('a client whose message is too large can read the error', async (t) => {
   const { port } = await daemonFor(t, ['--max-message-size', '65536']);
   // Like most clients, this client reads only after it has written its whole request.
   const socket = dial(port, '127.0.0.1').pause();

@@ -8,7 +8,7 @@ import { Sql } from '../../../src/client/sql.ts';
 import { type BatchStatement, batchTables, randomStatement } from '../../support/batches.ts';
 import { daemonFor } from '../../support/daemon.ts';
 import { ask, execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
-import { nightlyOnly, numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
 import { sharedCluster } from '../../support/shared-servers.ts';
 import { until } from '../../support/until.ts';
 import { HranaSocket } from '../../support/web-client.ts';
@@ -238,46 +238,42 @@ t.test('named arguments and scripts take a few requests too', async (t) => {
   t.match(await stream.execute('SELECT sum(n) FROM log'), { rows: [[{ value: '499000' }]] });
 });
 
-t.test(
-  'a step that meets a limit fails alone, and its dependents do not run',
-  nightlyOnly,
-  async (t) => {
-    const noTimeouts = ['--statement-timeout', '0', '--idle-transaction-timeout', '0'];
-    const { address } = await daemonFor(t, ['--max-message-size', '1MiB', ...noTimeouts]);
-    const setTimeoutTo = async (body: string) => {
-      const url = `http://${address}/api/settings/statementTimeout`;
-      t.equal((await fetch(url, { method: 'PUT', body })).status, 200);
-    };
-    const endless = 'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)';
-    // The long write moves the transaction to an SQL thread.
-    const long = `${endless} INSERT INTO items (n) SELECT x FROM (SELECT x FROM c LIMIT 1e5) WHERE x < 0`;
-    // A slow machine needs any amount of time for the long write and for a large response, so
-    // neither runs under a timeout.
-    for (const [sql, timeout, message] of [
-      [`${endless} SELECT x FROM c`, '0', /response is too large/],
-      [`${endless} SELECT count(*) FROM c`, '500ms', /--statement-timeout/],
-    ] as const) {
-      for (const start of ['SELECT 1', long]) {
-        const stream = new LibsqlStream(`http://${address}/${await newDatabase(address)}`);
-        await stream.send(execute('BEGIN IMMEDIATE'), execute(start));
-        const [first, second, third, fourth] = inserts(4).map((one) => stepOf(one));
-        const steps = [
-          ...[first, second, stepOf(bare(sql)), { ...third, condition: ok(2) }, fourth],
-          ...['COMMIT', 'SELECT group_concat(n) FROM items'].map((one) => stepOf(bare(one))),
-        ];
-        await setTimeoutTo(timeout);
-        const batch = { steps };
-        const [response] = await stream.send({ type: 'batch', batch }, { type: 'close' });
-        await setTimeoutTo('0');
-        const outcomes = outcomesOf(response);
-        t.match(outcomes.slice(1, 5), [[[], 1, '2'], message, null, [[], 1, '3']]);
-        t.match(outcomes.at(-1), [[[{ value: '0,1,3' }]]]);
-      }
+t.test('a step that meets a limit fails alone, and its dependents do not run', async (t) => {
+  const noTimeouts = ['--statement-timeout', '0', '--idle-transaction-timeout', '0'];
+  const { address } = await daemonFor(t, ['--max-message-size', '1MiB', ...noTimeouts]);
+  const setTimeoutTo = async (body: string) => {
+    const url = `http://${address}/api/settings/statementTimeout`;
+    t.equal((await fetch(url, { method: 'PUT', body })).status, 200);
+  };
+  const endless = 'WITH RECURSIVE c(x) AS (SELECT 1 UNION ALL SELECT x + 1 FROM c)';
+  // The long write moves the transaction to an SQL thread.
+  const long = `${endless} INSERT INTO items (n) SELECT x FROM (SELECT x FROM c LIMIT 1e5) WHERE x < 0`;
+  // A slow machine needs any amount of time for the long write and for a large response, so
+  // neither runs under a timeout.
+  for (const [sql, timeout, message] of [
+    [`${endless} SELECT x FROM c`, '0', /response is too large/],
+    [`${endless} SELECT count(*) FROM c`, '500ms', /--statement-timeout/],
+  ] as const) {
+    for (const start of ['SELECT 1', long]) {
+      const stream = new LibsqlStream(`http://${address}/${await newDatabase(address)}`);
+      await stream.send(execute('BEGIN IMMEDIATE'), execute(start));
+      const [first, second, third, fourth] = inserts(4).map((one) => stepOf(one));
+      const steps = [
+        ...[first, second, stepOf(bare(sql)), { ...third, condition: ok(2) }, fourth],
+        ...['COMMIT', 'SELECT group_concat(n) FROM items'].map((one) => stepOf(bare(one))),
+      ];
+      await setTimeoutTo(timeout);
+      const batch = { steps };
+      const [response] = await stream.send({ type: 'batch', batch }, { type: 'close' });
+      await setTimeoutTo('0');
+      const outcomes = outcomesOf(response);
+      t.match(outcomes.slice(1, 5), [[[], 1, '2'], message, null, [[], 1, '3']]);
+      t.match(outcomes.at(-1), [[[{ value: '0,1,3' }]]]);
     }
-  },
-);
+  }
+});
 
-t.test('a batch gets as far as the memory for clients allows', nightlyOnly, async (t) => {
+t.test('a batch gets as far as the memory for clients allows', async (t) => {
   const flags = ['--max-client-memory', '8MiB', '--max-message-size', '8MiB'];
   const { address } = await daemonFor(t, flags);
   const place = `${address}/${await newDatabase(address)}`;

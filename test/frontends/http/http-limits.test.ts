@@ -6,7 +6,7 @@ import { seededRandom } from '../../../src/base/random.ts';
 import { daemonFor, errorLines } from '../../support/daemon.ts';
 import { ask, execute, LibsqlStream, statement } from '../../support/libsql.ts';
 import { mutated } from '../../support/mutations.ts';
-import { nightlyOnly, numberSetting, testSeed } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 
 const daemon = await daemonFor(t, [
@@ -131,7 +131,7 @@ t.test('responses count against the memory, also names of columns', async (t) =>
   await untilFreed();
 });
 
-t.test('a long script and a long batch have all their results', nightlyOnly, async (t) => {
+t.test('a long script and a long batch have all their results', async (t) => {
   const numbers = Array.from({ length: 5000 }, (_, i) => i + 1);
   const script = await ask(url, numbers.map((i) => `INSERT INTO t VALUES (${i});\n`).join(''));
   t.strictSame(

@@ -9,7 +9,6 @@ import { TestAuthority, type TestCertificate } from '../../support/certificates.
 import { daemonFor, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { execute } from '../../support/libsql.ts';
 import { replaceFile } from '../../support/replace-file.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { failureOf } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
 import * as wire from '../../support/wire.ts';
@@ -150,36 +149,32 @@ t.test('users of HTTP log in, and have their rights on every server', async (t) 
   );
 });
 
-t.test(
-  'a new password in the file disconnects who knows only the old one',
-  nightlyOnly,
-  async (t) => {
-    const own = join(await temporaryDirectory(t), 'access.yaml');
-    const entry = (password: string) =>
-      `boss: { role: admin, password: "${hashPassword(password, quick)}" }`;
-    replaceFile(own, entry('old'));
-    const daemon = await daemonFor(t, [...server.flags, '--access', own]);
-    // The server may give its reason and disconnect before the last request is sent. Unlike our
-    // client, a raw connection reports that reason in either order.
-    const boss = await wire.WireConnection.secure(daemon.port, { ca: server.texts.ca });
-    t.teardown(() => boss.destroy());
-    const outcome = async (message: Buffer): Promise<string> => {
-      boss.send(message);
-      const response = await boss.receive(60_000);
-      if (response.kind !== 'message') return response.kind;
-      return response.bytes[4] === 0 ? failureOf(response.bytes.subarray(8)).message : 'done';
-    };
-    boss.send(wire.handshake);
-    const logIn = wire.frame(1, Buffer.concat([wire.text('boss'), wire.text('old')]), 129);
-    const { execSql, open } = wire.request;
-    for (const message of [logIn, open('shop'), execSql('CREATE TABLE t(x)')]) {
-      t.equal(await outcome(message), 'done');
-    }
-    replaceFile(own, entry('new'));
-    await until(() => /"audit":"access changed"/.test(daemon.log()), daemon.log);
-    t.match(await outcome(execSql('DROP TABLE t')), /the password of boss was changed/);
-  },
-);
+t.test('a new password in the file disconnects who knows only the old one', async (t) => {
+  const own = join(await temporaryDirectory(t), 'access.yaml');
+  const entry = (password: string) =>
+    `boss: { role: admin, password: "${hashPassword(password, quick)}" }`;
+  replaceFile(own, entry('old'));
+  const daemon = await daemonFor(t, [...server.flags, '--access', own]);
+  // The server may give its reason and disconnect before the last request is sent. Unlike our
+  // client, a raw connection reports that reason in either order.
+  const boss = await wire.WireConnection.secure(daemon.port, { ca: server.texts.ca });
+  t.teardown(() => boss.destroy());
+  const outcome = async (message: Buffer): Promise<string> => {
+    boss.send(message);
+    const response = await boss.receive(60_000);
+    if (response.kind !== 'message') return response.kind;
+    return response.bytes[4] === 0 ? failureOf(response.bytes.subarray(8)).message : 'done';
+  };
+  boss.send(wire.handshake);
+  const logIn = wire.frame(1, Buffer.concat([wire.text('boss'), wire.text('old')]), 129);
+  const { execSql, open } = wire.request;
+  for (const message of [logIn, open('shop'), execSql('CREATE TABLE t(x)')]) {
+    t.equal(await outcome(message), 'done');
+  }
+  replaceFile(own, entry('new'));
+  await until(() => /"audit":"access changed"/.test(daemon.log()), daemon.log);
+  t.match(await outcome(execSql('DROP TABLE t')), /the password of boss was changed/);
+});
 
 t.test('without an access file, HTTP over TLS needs a certificate', async (t) => {
   const { port } = await daemonFor(t, server.flags);
@@ -188,7 +183,7 @@ t.test('without an access file, HTTP over TLS needs a certificate', async (t) =>
   t.match(await run(port, { login: 'shop:x' }, 'SELECT 42'), /^401/);
 });
 
-t.test('users work on while somebody tries many passwords', nightlyOnly, async (t) => {
+t.test('users work on while somebody tries many passwords', async (t) => {
   // Raise the handshake limit above the 200 concurrent guesses, so that every guess reaches the
   // password check. On a slow machine, the default limit would close some connections first.
   const handshakes = ['--max-handshakes', '1000'];

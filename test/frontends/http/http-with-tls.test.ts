@@ -9,7 +9,6 @@ import t from 'tap';
 import { TestAuthority } from '../../support/certificates.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
 import { freePort } from '../../support/ports.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { suspend } from '../../support/suspend.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
 import { handshake, request } from '../../support/wire.ts';
@@ -104,7 +103,6 @@ async function halfClosing(
 
 t.test(
   'a client that half-closes right after its request is answered, with or without TLS',
-  nightlyOnly,
   async (t) => {
     const http = await freePort();
     const server = await daemonFor(t, [

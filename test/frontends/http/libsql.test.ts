@@ -4,7 +4,7 @@ import t from 'tap';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor } from '../../support/daemon.ts';
 import { ask, execute, LibsqlStream, post, statement } from '../../support/libsql.ts';
-import { nightlyOnly } from '../../support/settings.ts';
+import { ciOnly } from '../../support/settings.ts';
 import { sharedDaemon } from '../../support/shared-servers.ts';
 import { until } from '../../support/until.ts';
 import { HranaSocket } from '../../support/web-client.ts';
@@ -118,7 +118,7 @@ t.test('errors have the codes that clients of libSQL know', async (t) => {
   t.match(await app.send({ type: 'execute', stmt }), [{ code: 'ARGS_INVALID', message: /:b/ }]);
 });
 
-t.test('--extended-error-codes makes the extended code the main one', nightlyOnly, async (t) => {
+t.test('--extended-error-codes makes the extended code the main one', ciOnly, async (t) => {
   const extended = await daemonFor(t, ['--extended-error-codes']);
   const other = new LibsqlStream(`http://${extended.address}/app`);
   await other.execute('CREATE TABLE u (a UNIQUE)');
@@ -272,7 +272,7 @@ t.test('settings and transactions of one stream are not seen by the next', async
   t.match(await second.send({ type: 'get_autocommit' }), [{ is_autocommit: true }]);
 });
 
-t.test('a request that is too large, and a response that would be', nightlyOnly, async (t) => {
+t.test('a request that is too large, and a response that would be', ciOnly, async (t) => {
   const small = await daemonFor(t, ['--max-message-size', '65536']);
   const url = `http://${small.address}/app`;
   const long = await post(`${url}/v2/pipeline`, {

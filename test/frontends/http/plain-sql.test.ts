@@ -5,7 +5,7 @@ import { promisify } from 'node:util';
 import t from 'tap';
 import { daemonFor } from '../../support/daemon.ts';
 import { LibsqlStream, execute as request } from '../../support/libsql.ts';
-import { nightlyOnly } from '../../support/settings.ts';
+import { ciOnly } from '../../support/settings.ts';
 import { sharedDaemon } from '../../support/shared-servers.ts';
 
 const execute = promisify(execFile);
@@ -103,7 +103,7 @@ t.test('several statements are one transaction', async (t) => {
   t.match(JSON.parse(await curl('/app', both, ...json)), [{}, [{ s: 6 }]]);
 });
 
-t.test('a transaction that cannot begin may be sent again', nightlyOnly, async (t) => {
+t.test('a transaction that cannot begin may be sent again', ciOnly, async (t) => {
   const busy = await daemonFor(t, ['--busy-timeout', '10']);
   const writer = new LibsqlStream(`http://${busy.address}/app`);
   await writer.send(request('CREATE TABLE t (a)'), request('BEGIN IMMEDIATE'));

@@ -13,7 +13,6 @@ import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
 import { execute, LibsqlStream, statement } from '../../support/libsql.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
 
@@ -200,7 +199,7 @@ t.test('every list comes in pages, in the order of the bytes of the names', asyn
   t.match(await ask(`${base}/api/status?limit=-1`), { status: 400, body: /whole number/ });
 });
 
-t.test('work on one database never lists all of them', nightlyOnly, async (t) => {
+t.test('work on one database never lists all of them', async (t) => {
   const traced = await daemonFor(t, ['--trace', 'requests']);
   const url = `http://${traced.address}/v1/namespaces`;
   const steps = ['POST a/create', 'POST a/fork/b', 'GET b/file', 'DELETE a', 'DELETE b'];

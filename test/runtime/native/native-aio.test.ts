@@ -7,13 +7,12 @@ import { join } from 'node:path';
 import t from 'tap';
 import { loadNativeAddon } from '../../../src/runtime/native/addon.ts';
 import { openDisk } from '../../../src/storage/disk/open-disk.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 
 const { addon, reason } = loadNativeAddon();
 const ringObstacle = addon === undefined ? reason : (addon.ioUringObstacle() ?? undefined);
 const backends = {
   io_uring: ringObstacle,
-  'separate sync': nightlyOnly.skip || ringObstacle,
+  'separate sync': ringObstacle,
   thread: reason,
 };
 
@@ -94,7 +93,7 @@ t.test(
   },
 );
 
-t.test('openDisk says why a back end is not available', nightlyOnly, async (t) => {
+t.test('openDisk says why a back end is not available', async (t) => {
   const place = JSON.stringify(join(import.meta.dirname, '../../../src/storage/disk/open-disk.ts'));
   const script = `import { openDisk } from ${place};
     const { backend, reason } = openDisk();

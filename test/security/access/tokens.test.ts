@@ -14,7 +14,7 @@ import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { execute, statement } from '../../support/libsql.ts';
 import { replaceFile } from '../../support/replace-file.ts';
-import { nightlyOnly, sampleOf } from '../../support/settings.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { inSeconds, TokenSigner, unsignedToken } from '../../support/tokens.ts';
 import { until } from '../../support/until.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
@@ -280,78 +280,74 @@ t.test('streams end with their token, and a new hello keeps a WebSocket', async 
   for (const { socket } of [renewed, weakened]) socket.close();
 });
 
-t.test(
-  'the commands make keys and tokens, and a running server changes its keys',
-  nightlyOnly,
-  async (t) => {
-    const key = join(directory, 'new.key');
-    t.match(await dqlited(['access', 'key', key]), { code: 0 });
-    t.equal(statSync(key).mode & 0o777, 0o600);
-    t.match(await dqlited(['access', 'key', key]), { code: 2, err: /exists/ });
-    const make = (...more: string[]) => dqlited(['access', 'token', '--key', key, ...more]);
-    t.match(await make('--expires', '30'), { code: 2, err: /with a unit/ });
-    const many = Array.from({ length: 80 }, (_, i) => `--database=${String(i).padEnd(36, 'x')}`);
-    t.match(await make(...many), { code: 0, err: /more than 4000/, out: /^ey/ });
-    const token = (await make('--database', 'app', '--read-only', '--expires', '30d')).out.trim();
-    const { exp, iat, p } = JSON.parse(Buffer.from(token.split('.')[1], 'base64url').toString());
-    t.strictSame([Math.round((exp - iat) / 86_400), p], [30, { ro: { ns: ['app'] } }]);
+t.test('the commands make keys and tokens, and a running server changes its keys', async (t) => {
+  const key = join(directory, 'new.key');
+  t.match(await dqlited(['access', 'key', key]), { code: 0 });
+  t.equal(statSync(key).mode & 0o777, 0o600);
+  t.match(await dqlited(['access', 'key', key]), { code: 2, err: /exists/ });
+  const make = (...more: string[]) => dqlited(['access', 'token', '--key', key, ...more]);
+  t.match(await make('--expires', '30'), { code: 2, err: /with a unit/ });
+  const many = Array.from({ length: 80 }, (_, i) => `--database=${String(i).padEnd(36, 'x')}`);
+  t.match(await make(...many), { code: 0, err: /more than 4000/, out: /^ey/ });
+  const token = (await make('--database', 'app', '--read-only', '--expires', '30d')).out.trim();
+  const { exp, iat, p } = JSON.parse(Buffer.from(token.split('.')[1], 'base64url').toString());
+  t.strictSame([Math.round((exp - iat) / 86_400), p], [30, { ro: { ns: ['app'] } }]);
 
-    const [raw] = (await readTokenKeys([join(directory, 'new.pub')])).keys();
-    const statusOf = async (one: string) => (await sql(one, 'app', 'SELECT 1')).status;
-    replaceFile(keyFile, `${signer.pem}\n${raw}\n`);
-    await until(
-      async () => (await statusOf(token)) === 200,
-      () => 'the new key counts',
-    );
-    const run = (text: string, ...more: string[]) =>
-      dqlited(['sql', '-s', leader.address, ...more, 'app', text]);
-    t.match(await run('SELECT v FROM t LIMIT 1', '--auth-token', token), {
-      code: 0,
-      out: /a secret row/,
-    });
-    t.match(await run('DELETE FROM t', '--auth-token', token), { code: 1, err: /may only read/ });
-    t.match(
-      await dqlited([
-        'dump',
-        '-s',
-        leader.address,
-        '--auth-token',
-        token,
-        'app',
-        join(directory, 'app.db'),
-      ]),
-      { code: 0 },
-    );
-    t.match(await run('SELECT v FROM t'), { code: 1, err: /may not open/ });
+  const [raw] = (await readTokenKeys([join(directory, 'new.pub')])).keys();
+  const statusOf = async (one: string) => (await sql(one, 'app', 'SELECT 1')).status;
+  replaceFile(keyFile, `${signer.pem}\n${raw}\n`);
+  await until(
+    async () => (await statusOf(token)) === 200,
+    () => 'the new key counts',
+  );
+  const run = (text: string, ...more: string[]) =>
+    dqlited(['sql', '-s', leader.address, ...more, 'app', text]);
+  t.match(await run('SELECT v FROM t LIMIT 1', '--auth-token', token), {
+    code: 0,
+    out: /a secret row/,
+  });
+  t.match(await run('DELETE FROM t', '--auth-token', token), { code: 1, err: /may only read/ });
+  t.match(
+    await dqlited([
+      'dump',
+      '-s',
+      leader.address,
+      '--auth-token',
+      token,
+      'app',
+      join(directory, 'app.db'),
+    ]),
+    { code: 0 },
+  );
+  t.match(await run('SELECT v FROM t'), { code: 1, err: /may not open/ });
 
-    const open = await HranaSocket.withStream(`ws://${leader.address}/app`, full);
-    replaceFile(keyFile, 'no key');
-    await until(
-      () => /keeping the previous ones/.test(leader.log()),
-      () => leader.log(),
-    );
-    t.equal(await statusOf(full), 200);
-    replaceFile(keyFile, String(raw));
-    t.match(await open.closed, /^1008 .*its key was removed/);
-    t.strictSame([await statusOf(full), await statusOf(token)], [401, 200]);
-    for (const remove of [() => replaceFile(keyFile, '# none\n'), () => rmSync(keyFile)]) {
-      for (const [change, status] of [
-        [remove, 401],
-        [() => replaceFile(keyFile, String(raw)), 200],
-      ] as const) {
-        change();
-        process.kill(leader.processId, 'SIGHUP');
-        await until(
-          async () => (await statusOf(token)) === status,
-          () => `the status ${status}`,
-        );
-      }
+  const open = await HranaSocket.withStream(`ws://${leader.address}/app`, full);
+  replaceFile(keyFile, 'no key');
+  await until(
+    () => /keeping the previous ones/.test(leader.log()),
+    () => leader.log(),
+  );
+  t.equal(await statusOf(full), 200);
+  replaceFile(keyFile, String(raw));
+  t.match(await open.closed, /^1008 .*its key was removed/);
+  t.strictSame([await statusOf(full), await statusOf(token)], [401, 200]);
+  for (const remove of [() => replaceFile(keyFile, '# none\n'), () => rmSync(keyFile)]) {
+    for (const [change, status] of [
+      [remove, 401],
+      [() => replaceFile(keyFile, String(raw)), 200],
+    ] as const) {
+      change();
+      process.kill(leader.processId, 'SIGHUP');
+      await until(
+        async () => (await statusOf(token)) === status,
+        () => `the status ${status}`,
+      );
     }
-    await t.rejects(readTokenKeys([key]), /holds a private key/);
-  },
-);
+  }
+  await t.rejects(readTokenKeys([key]), /holds a private key/);
+});
 
-t.test('with TLS, tokens work beside passwords and certificates', nightlyOnly, async (t) => {
+t.test('with TLS, tokens work beside passwords and certificates', async (t) => {
   const authority = await TestAuthority.create(directory);
   const [server, ops] = [
     await authority.issue('server', true),

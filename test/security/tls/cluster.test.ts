@@ -9,7 +9,7 @@ import { allWell } from '../../support/acknowledgements.ts';
 import { TestAuthority } from '../../support/certificates.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { Load } from '../../support/load.ts';
-import { isNightly, nightlyOnly, numberSetting } from '../../support/settings.ts';
+import { numberSetting } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -21,8 +21,8 @@ const server = await authority.issue('server', true);
 const client = await authority.issue('shop', false);
 const dial = dialWithTls(dialWithNode, client.texts);
 const tlsFlags = [...server.flags, '--statement-timeout', '5000', '--sql-threads', '0'];
-/** In the nightly run, the first test switches it to TLS. */
-const cluster = await (isNightly ? TestCluster.of(t, 3) : TestCluster.of(t, 3, tlsFlags, dial));
+/** The first test switches it to TLS. */
+const cluster = await TestCluster.of(t, 3);
 
 /** Performs a rolling restart under load with these flags. */
 async function restartAll(load: Load, flags: readonly string[]): Promise<void> {
@@ -40,26 +40,22 @@ async function finish(t: Test, load: Load): Promise<void> {
   t.strictSame(await load.check(), allWell);
 }
 
-t.test(
-  'a cluster changes from plain text to TLS without a failed request',
-  nightlyOnly,
-  async (t) => {
-    const plain = await Load.start(cluster.addresses, 2, 'plain');
-    t.teardown(() => plain.close());
-    await restartAll(plain, [...server.flags, '--tls', 'optional']);
-    const secure = await Load.start(cluster.addresses, 2, 'secure', client.texts);
-    t.teardown(() => secure.close());
-    await finish(t, plain);
-    cluster.dial = dial;
-    await restartAll(secure, tlsFlags);
-    await finish(t, secure);
-    const leader = await cluster.leader();
-    const { protection } = await cluster.status(leader);
-    t.equal(protection, 'TLS');
-  },
-);
+t.test('a cluster changes from plain text to TLS without a failed request', async (t) => {
+  const plain = await Load.start(cluster.addresses, 2, 'plain');
+  t.teardown(() => plain.close());
+  await restartAll(plain, [...server.flags, '--tls', 'optional']);
+  const secure = await Load.start(cluster.addresses, 2, 'secure', client.texts);
+  t.teardown(() => secure.close());
+  await finish(t, plain);
+  cluster.dial = dial;
+  await restartAll(secure, tlsFlags);
+  await finish(t, secure);
+  const leader = await cluster.leader();
+  const { protection } = await cluster.status(leader);
+  t.equal(protection, 'TLS');
+});
 
-t.test('a busy main thread does not disturb Raft over TLS', nightlyOnly, async (t) => {
+t.test('a busy main thread does not disturb Raft over TLS', async (t) => {
   // Block the main thread for longer than the election timeout. Without SQL threads, a statement
   // runs on the main thread for 3 s.
   await cluster.untilRoles({ voter: 3 });

@@ -7,7 +7,6 @@ import t, { type Test } from 'tap';
 import { dqlited } from '../../support/command-line.ts';
 import { program, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { type ServerProcess, startServer } from '../../support/server-process.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 
 t.setTimeout(300_000);
@@ -57,7 +56,7 @@ async function checkCluster(t: Test, first: string, certificates: string): Promi
   t.match(await dqlited(['sql', '--servers', `${first}:9001`, 'app', 'SELECT 1']), { code: 1 });
 }
 
-t.test('the commands that `cert init` prints make a cluster with TLS', nightlyOnly, async (t) => {
+t.test('the commands that `cert init` prints make a cluster with TLS', async (t) => {
   const root = await temporaryDirectory(t);
   const [certificates, hosts] = [join(root, 'certs'), hostsFor(t)];
 
@@ -119,7 +118,7 @@ t.test('servers get their certificates by tokens, one command for each', async (
   await start(t, startOn(third, '--join', token3), data(3));
   await checkCluster(t, first, certificates);
 
-  t.test('and are started again with the same command', nightlyOnly, async (t) => {
+  t.test('and are started again with the same command', async (t) => {
     await invited.stop();
     await start(t, command2, data(2));
     await checkCluster(t, first, certificates);

@@ -11,7 +11,6 @@ import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, daemonWith, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { replaceFile } from '../../support/replace-file.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { until, untilLogged } from '../../support/until.ts';
 
 const directory = await temporaryDirectory(t);
@@ -78,7 +77,7 @@ t.test('clients with a certificate of the CA are served, others are told why not
   t.strictSame(await ask(daemon, client.texts), [{ x: 42 }]);
 });
 
-t.test('a server without a certificate tells clients with TLS', nightlyOnly, async (t) => {
+t.test('a server without a certificate tells clients with TLS', async (t) => {
   const daemon = await daemonFor(t);
   await refused(t, daemon, client.texts, /the server does not speak TLS/, /has no certificate/);
 });
@@ -135,7 +134,7 @@ t.test('new certificates that cannot be used are reported, and the old ones stay
   t.strictSame(await ask(daemon, client.texts), [{ x: 42 }]);
 });
 
-t.test('a certificate that soon expires is reported', nightlyOnly, async (t) => {
+t.test('a certificate that soon expires is reported', async (t) => {
   const directory = await temporaryDirectory(t);
   const { flags } = await authority.issue('short', true, [authority], 12);
   const daemon = await startDaemon({ directory, flags });

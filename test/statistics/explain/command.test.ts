@@ -12,7 +12,7 @@ import { explain } from '../../../src/statistics/explain/explain.ts';
 import { dialWithLogin } from '../../../src/wire/socket.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, program, temporaryDirectory } from '../../support/daemon.ts';
-import { nightlyOnly, sampleOf } from '../../support/settings.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { TokenSigner } from '../../support/tokens.ts';
 import { ask } from '../../support/web-client.ts';
 import { needyStatements, shopRows, shopSchema } from './shop.ts';
@@ -57,7 +57,7 @@ t.test('the built program prints the plan, and an index that removes the scan', 
   t.match((await command(['explain', 'shop', sql])).out, /No index is suggested/);
 });
 
-t.test('every text that `dqlited statements` prints can be explained', nightlyOnly, async (t) => {
+t.test('every text that `dqlited statements` prints can be explained', async (t) => {
   // A foreign key forbids the one statement that is left out.
   await api(
     '/db/shop',
@@ -80,7 +80,7 @@ t.test('every text that `dqlited statements` prints can be explained', nightlyOn
   t.ok(advised.length >= 40, `${advised.length} of ${statements.length} get a suggestion`);
 });
 
-t.test('the statistics and the plan reveal a scan through a weak index', nightlyOnly, async (t) => {
+t.test('the statistics and the plan reveal a scan through a weak index', async (t) => {
   await api(
     '/db/shop',
     `CREATE TABLE users (id INTEGER PRIMARY KEY, email TEXT, deleted_at DATETIME);
@@ -132,7 +132,7 @@ t.test('a user may explain only in the databases that it can read', async (t) =>
   t.match(await overHttp(sql, 'payroll', owner), { status: 200, body: /SCAN salaries/ });
 });
 
-t.test('a mistake gets an error that names it', nightlyOnly, async (t) => {
+t.test('a mistake gets an error that names it', async (t) => {
   for (const [args, code, err] of [
     [['shop', 'SELECT', '1'], 2, /put the statement in quotes/],
     [['SELECT 1', 'shop'], 2, /the database name comes first/],
@@ -146,7 +146,7 @@ t.test('a mistake gets an error that names it', nightlyOnly, async (t) => {
   t.match(await api('/api/explain', { database: 'shop' }), { status: 400, body: /sql must be/ });
 });
 
-t.test('a statement that is too much for the planner fails alone', nightlyOnly, async (t) => {
+t.test('a statement that is too much for the planner fails alone', async (t) => {
   const levels = Array.from(
     { length: 15 },
     (_, i) => `c${i + 1} AS NOT MATERIALIZED (SELECT * FROM c${i} UNION ALL SELECT * FROM c${i})`,
@@ -159,21 +159,17 @@ t.test('a statement that is too much for the planner fails alone', nightlyOnly, 
   t.same(errorLines(server), []);
 });
 
-t.test(
-  'a server gives up after --explain-timeout, and the command does not need it',
-  nightlyOnly,
-  async (t) => {
-    const hurried = await daemonFor(t, ['--explain-timeout', '1']);
-    const sql = 'SELECT * FROM t WHERE a = ?';
-    await ask(`http://${hurried.address}/db/app`, { body: 'CREATE TABLE t (a)' });
-    const request = () =>
-      ask(`http://${hurried.address}/api/explain`, { body: { database: 'app', sql } });
-    for (const response of await Promise.all([request(), request(), request()])) {
-      t.match(response, { status: 503, body: /--explain-timeout/ });
-    }
-    t.match(await dqlited(['explain', 'app', sql, '--servers', hurried.address]), {
-      out: /idx_t_a/,
-    });
-    t.same(errorLines(hurried), []);
-  },
-);
+t.test('a server gives up after --explain-timeout, and the command does not need it', async (t) => {
+  const hurried = await daemonFor(t, ['--explain-timeout', '1']);
+  const sql = 'SELECT * FROM t WHERE a = ?';
+  await ask(`http://${hurried.address}/db/app`, { body: 'CREATE TABLE t (a)' });
+  const request = () =>
+    ask(`http://${hurried.address}/api/explain`, { body: { database: 'app', sql } });
+  for (const response of await Promise.all([request(), request(), request()])) {
+    t.match(response, { status: 503, body: /--explain-timeout/ });
+  }
+  t.match(await dqlited(['explain', 'app', sql, '--servers', hurried.address]), {
+    out: /idx_t_a/,
+  });
+  t.same(errorLines(hurried), []);
+});

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import t, { type Test } from 'tap';
-import { ciOnly, nightlyOnly, sampleOf } from '../../support/settings.ts';
+import { ciOnly, sampleOf } from '../../support/settings.ts';
 import { handshake, type Received, request, WireConnection } from '../../support/wire.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { type Kind, MixedCluster } from '../mixed/mixed-cluster.ts';
@@ -131,7 +131,7 @@ t.test(
 // responses.
 t.test(
   'C servers give the recorded answers of their own version',
-  { skip: cNodeMissing() ?? nightlyOnly.skip, timeout: 100_000 },
+  { skip: cNodeMissing() ?? false, timeout: 100_000 },
   async (t) => {
     // Skip this recording, which takes 50 s and adds no coverage of the replay.
     const chosen = recordings.filter(({ file }) => file !== '10-assign-timeout');

@@ -4,7 +4,6 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import t from 'tap';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { cNodeMissing, startCNode } from '../interop/c-node.ts';
 import { describeResponse } from './describe.ts';
 import {
@@ -39,7 +38,7 @@ const flags = ['--busy-timeout', '300'];
 // responses.
 t.test(
   'a C server gives the recorded answers of its own version',
-  { skip: cNodeMissing() ?? nightlyOnly.skip },
+  { skip: cNodeMissing() ?? false },
   async (t) => {
     for (const files of groups) {
       const node = await startCNode({ directory: await temporaryDirectory(t) });

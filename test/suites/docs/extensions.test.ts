@@ -2,7 +2,6 @@
 import t from 'tap';
 import { noFullEngine } from '../../support/engines.ts';
 import { namespacesMissing } from '../../support/namespaces.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { Host } from './host.ts';
 import { blocksOf } from './page.ts';
 
@@ -23,7 +22,7 @@ t.test('the functions of the guide to extensions', { skip, timeout: 150_000 }, a
   t.match(await follow(t, 'Functions in JavaScript'), /äpfel-rot\s+zitrone.*6\.0/s);
 });
 
-const skipTables = skip || noFullEngine || nightlyOnly.skip;
+const skipTables = skip || noFullEngine;
 t.test('its virtual tables', { skip: skipTables, timeout: 150_000 }, async (t) => {
   t.match(await follow(t, 'FTS4, Geopoly and sqlite-vec'), /<b>index<\/b>.*7\s+5\.0/s);
 });

@@ -8,7 +8,7 @@ import { askControl } from '../../../src/observe/control.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { InjectedDaemon, noStrace } from '../../support/injected-daemon.ts';
 import { freePort, type ServerProcess } from '../../support/server-process.ts';
-import { nightlyOnly, sampleOf } from '../../support/settings.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { fill, smallFileSystem } from '../../support/small-file-system.ts';
 import { SqlConnection, WireFailure } from '../../support/sql-connection.ts';
 import { noDiskHandover } from '../../support/test-cluster.ts';
@@ -91,7 +91,6 @@ async function until(what: string, check: () => Promise<boolean>): Promise<void>
 
 t.test(
   'a follower with a full disk does not stop the others, can vote, and catches up by itself',
-  nightlyOnly,
   async (t) => {
     const place = await smallFileSystem(t, diskMib);
     if (place === undefined) return;
@@ -150,54 +149,47 @@ t.test(
   },
 );
 
-t.test(
-  'a leader with a full disk hands over to a server with space, once',
-  nightlyOnly,
-  async (t) => {
-    const place = await smallFileSystem(t, diskMib);
-    if (place === undefined) return;
-    const full = join(place, 'data');
-    mkdirSync(full);
-    const first = killLater(
-      t,
-      await startDaemon({ directory: full, id: 1, flags: noDiskHandover }),
-    );
-    const flags = ['--join', first.address, ...noDiskHandover];
-    const [second, third] = [await temporaryDirectory(t), await temporaryDirectory(t)];
-    const others = [
-      killLater(t, await startDaemon({ directory: second, id: 2, flags })),
-      killLater(t, await startDaemon({ directory: third, id: 3, flags })),
-    ];
-    const status = () => askControl(full, 'status', 5000);
-    await until('all three servers are voters', async () => {
-      return (await status()).servers.filter(({ role }) => role === 'voter').length === 3;
-    });
-    const connection = await SqlConnection.open(first.port, 'app');
-    await connection.exec('CREATE TABLE t (id INTEGER PRIMARY KEY, body BLOB)');
-    fill(join(place, 'filler'));
-    const { acknowledged, refusal } = await insertUntilRefused(connection, 1000);
-    t.match(refusal, { code: 10250 }, 'the client is told to find the new leader');
-    connection.close();
+t.test('a leader with a full disk hands over to a server with space, once', async (t) => {
+  const place = await smallFileSystem(t, diskMib);
+  if (place === undefined) return;
+  const full = join(place, 'data');
+  mkdirSync(full);
+  const first = killLater(t, await startDaemon({ directory: full, id: 1, flags: noDiskHandover }));
+  const flags = ['--join', first.address, ...noDiskHandover];
+  const [second, third] = [await temporaryDirectory(t), await temporaryDirectory(t)];
+  const others = [
+    killLater(t, await startDaemon({ directory: second, id: 2, flags })),
+    killLater(t, await startDaemon({ directory: third, id: 3, flags })),
+  ];
+  const status = () => askControl(full, 'status', 5000);
+  await until('all three servers are voters', async () => {
+    return (await status()).servers.filter(({ role }) => role === 'voter').length === 3;
+  });
+  const connection = await SqlConnection.open(first.port, 'app');
+  await connection.exec('CREATE TABLE t (id INTEGER PRIMARY KEY, body BLOB)');
+  fill(join(place, 'filler'));
+  const { acknowledged, refusal } = await insertUntilRefused(connection, 1000);
+  t.match(refusal, { code: 10250 }, 'the client is told to find the new leader');
+  connection.close();
 
-    const servers = [first, ...others].map(({ address }) => address);
-    const client = new Database({ servers, database: 'app' });
-    t.teardown(() => client.close());
-    for (let more = 0; more < 20; more++) await client.exec(insert);
-    const { lacksSpace, leader, term } = await status();
-    t.equal(lacksSpace, true);
-    t.not(leader?.id, 1n);
+  const servers = [first, ...others].map(({ address }) => address);
+  const client = new Database({ servers, database: 'app' });
+  t.teardown(() => client.close());
+  for (let more = 0; more < 20; more++) await client.exec(insert);
+  const { lacksSpace, leader, term } = await status();
+  t.equal(lacksSpace, true);
+  t.not(leader?.id, 1n);
 
-    rmSync(join(place, 'filler'));
-    await until('the server that was full has caught up', async () => {
-      const mine = await status();
-      const theirs = await askControl(second, 'status', 5000);
-      return !mine.lacksSpace && mine.appliedIndex === theirs.lastIndex;
-    });
-    t.match(await status(), { term, leader }, 'the leader has not changed again');
-    const rows = client.query('SELECT count(*) AS count FROM t');
-    for await (const { count } of rows) t.equal(count, acknowledged + 20);
-  },
-);
+  rmSync(join(place, 'filler'));
+  await until('the server that was full has caught up', async () => {
+    const mine = await status();
+    const theirs = await askControl(second, 'status', 5000);
+    return !mine.lacksSpace && mine.appliedIndex === theirs.lastIndex;
+  });
+  t.match(await status(), { term, leader }, 'the leader has not changed again');
+  const rows = client.query('SELECT count(*) AS count FROM t');
+  for await (const { count } of rows) t.equal(count, acknowledged + 20);
+});
 
 const injections: readonly [what: string, backend: string, injection: string][] = [
   ['a write of the log', 'thread', 'pwritev2:error=EIO:when=30+'],

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import t, { type Test } from 'tap';
 import { startDaemon } from '../../support/daemon.ts';
-import { nightlyOnly, numberSetting, sampleOf } from '../../support/settings.ts';
+import { numberSetting, sampleOf } from '../../support/settings.ts';
 import { fill, smallFileSystem } from '../../support/small-file-system.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
@@ -65,31 +65,27 @@ t.test(
   },
 );
 
-t.test(
-  'a large DROP works on a nearly full disk and under a memory limit',
-  nightlyOnly,
-  async (t) => {
-    const megabytes = numberSetting('DROPPED_MEGABYTES', 40);
-    const server = await serverFor(t, ['--memory-limit', '320MiB'], 64 + 6 * megabytes);
-    if (server === undefined) return;
-    const { daemon, filler, post } = server;
-    const secrets =
-      "INSERT INTO t SELECT replace(hex(zeroblob(1660)), '00', 'SECRET') FROM generate_series(1, 1000)";
-    for (let filled = 0; filled < megabytes; filled += 10)
-      t.match(await post(secrets), { status: 200 });
-    fill(filler);
-    // This leaves room for the spare segments. A snapshot may take that room for a while.
-    truncateSync(filler, statSync(filler).size - 17 * 1024 ** 2);
-    await until(
-      async () => (await post('DROP TABLE t')).status === 200,
-      () => 'the table is dropped',
-    );
-    const response = await fetch(`http://${daemon.address}/v1/namespaces/app/file`);
-    const file = Buffer.from(await response.arrayBuffer());
-    t.ok(file.length > megabytes * 1e6);
-    t.notOk(file.includes('SECRET'));
-  },
-);
+t.test('a large DROP works on a nearly full disk and under a memory limit', async (t) => {
+  const megabytes = numberSetting('DROPPED_MEGABYTES', 40);
+  const server = await serverFor(t, ['--memory-limit', '320MiB'], 64 + 6 * megabytes);
+  if (server === undefined) return;
+  const { daemon, filler, post } = server;
+  const secrets =
+    "INSERT INTO t SELECT replace(hex(zeroblob(1660)), '00', 'SECRET') FROM generate_series(1, 1000)";
+  for (let filled = 0; filled < megabytes; filled += 10)
+    t.match(await post(secrets), { status: 200 });
+  fill(filler);
+  // This leaves room for the spare segments. A snapshot may take that room for a while.
+  truncateSync(filler, statSync(filler).size - 17 * 1024 ** 2);
+  await until(
+    async () => (await post('DROP TABLE t')).status === 200,
+    () => 'the table is dropped',
+  );
+  const response = await fetch(`http://${daemon.address}/v1/namespaces/app/file`);
+  const file = Buffer.from(await response.arrayBuffer());
+  t.ok(file.length > megabytes * 1e6);
+  t.notOk(file.includes('SECRET'));
+});
 
 t.test(
   'a statement that is larger than the free space is refused, and others continue',
@@ -121,7 +117,7 @@ t.test('a write that cannot finish has an unknown outcome, and holds up no reade
   t.match(await post('SELECT count(*) AS n FROM t'), { text: /^n\s+6001\s*$/ });
 });
 
-t.test('HTTP/1.0 responses continue in memory when the disk is full', nightlyOnly, async (t) => {
+t.test('HTTP/1.0 responses continue in memory when the disk is full', async (t) => {
   const server = await serverFor(t, ['--max-message-size', '4MiB', '--max-temporary-size', '8MiB']);
   if (server === undefined) return;
   const { daemon, filler, post } = server;

@@ -7,7 +7,6 @@ import { connect } from '../../../src/client/index.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort } from '../../support/ports.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
 import { cNodeMissing, startCNode } from '../interop/c-node.ts';
@@ -52,7 +51,7 @@ t.test('a large database is there after kill -9, and C dqlite can read it, too',
   t.same(await connection.query(fingerprint), expected);
   t.same(await connection.query('PRAGMA integrity_check'), [['ok']]);
 
-  await t.test('C dqlite', { skip: cNodeMissing() ?? nightlyOnly.skip }, async (t) => {
+  await t.test('C dqlite', { skip: cNodeMissing() ?? false }, async (t) => {
     connection.close();
     await server.kill();
     const conversion = await dqlited(['convert', directory, '--to', 'c']);
@@ -68,7 +67,7 @@ t.test('a large database is there after kill -9, and C dqlite can read it, too',
     t.same(await connection.query(fingerprint), expected);
   });
 
-  await t.test('a database that has shrunk loses its checkpoint', nightlyOnly, async () => {
+  await t.test('a database that has shrunk loses its checkpoint', async () => {
     await connection.exec('DELETE FROM t WHERE id > 10');
     await connection.exec('VACUUM');
     const rowBytes = residentSteps * 800_000;

@@ -6,7 +6,7 @@ import t from 'tap';
 import { connect } from '../../../src/client/index.ts';
 import { daemonFor, errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { execute, LibsqlStream } from '../../support/libsql.ts';
-import { nightlyOnly, numberSetting, sampleOf } from '../../support/settings.ts';
+import { numberSetting, sampleOf } from '../../support/settings.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
 import { takePeakBytes } from './memory-limit.ts';
 
@@ -87,7 +87,7 @@ for (const [name, run] of sampleOf('BURST_FRONT_ENDS', Object.entries(frontEnds)
   });
 }
 
-t.test('wide rows wait their turn', nightlyOnly, async (t) => {
+t.test('wide rows wait their turn', async (t) => {
   const columns = ['x', 'a', 'b', 'c'].map((name) => `printf('%.15000000c', 'x') AS ${name}`);
   const read = async () => (await frontEnds.dqlite(`SELECT ${columns}`)).length;
   await burst(t, 'rows of 60 MB', read, 15e6, 5 + megabytes);
@@ -103,7 +103,7 @@ t.test('a transaction does not queue behind the requests that wait for its lock'
   t.same(errorLines(daemon), []);
 });
 
-t.test('results that another server forwards wait for slow clients', nightlyOnly, async (t) => {
+t.test('results that another server forwards wait for slow clients', async (t) => {
   const leader = await daemonFor(t);
   const follower = await startDaemon({
     directory: await temporaryDirectory(t),

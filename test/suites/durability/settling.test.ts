@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { connect } from '../../../src/client/index.ts';
-import { nightlyOnly, numberSetting, sampleOf } from '../../support/settings.ts';
+import { numberSetting, sampleOf } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { filesOf, spaceOf } from './space-of-servers.ts';
@@ -46,23 +46,19 @@ const shapes = [
   ['a checkpoint from which pages are read', megabytes, ['--memory', '32MiB']],
 ];
 
-t.test(
-  'a member that was down, and one that is killed before it settles, do so too',
-  nightlyOnly,
-  async (t) => {
-    const cluster = await TestCluster.of(t, 3, ['--statement-timeout', '0']);
-    const leader = await cluster.leader();
-    const [absent, killed] = cluster.nodes.filter((node) => node !== leader);
-    const dataBytes = await rewriteTable(cluster, megabytes * 250, async () => {
-      await cluster.untilApplied();
-      await absent.process.kill();
-    });
-    await killed.process.kill();
-    for (const node of [killed, absent]) await cluster.start(node);
+t.test('a member that was down, and one that is killed before it settles, do so too', async (t) => {
+  const cluster = await TestCluster.of(t, 3, ['--statement-timeout', '0']);
+  const leader = await cluster.leader();
+  const [absent, killed] = cluster.nodes.filter((node) => node !== leader);
+  const dataBytes = await rewriteTable(cluster, megabytes * 250, async () => {
     await cluster.untilApplied();
-    for (const node of cluster.nodes) await expectSettled(t, node, dataBytes);
-  },
-);
+    await absent.process.kill();
+  });
+  await killed.process.kill();
+  for (const node of [killed, absent]) await cluster.start(node);
+  await cluster.untilApplied();
+  for (const node of cluster.nodes) await expectSettled(t, node, dataBytes);
+});
 
 for (const [files, size, flags] of sampleOf('SETTLING_SHAPES', shapes, 1)) {
   t.test(

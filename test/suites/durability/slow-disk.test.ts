@@ -8,7 +8,6 @@ import type { Status } from '../../../src/observe/status.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { InjectedDaemon, noStrace } from '../../support/injected-daemon.ts';
 import { lastingPort } from '../../support/server-process.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { NoResponse, SqlConnection, WireFailure } from '../../support/sql-connection.ts';
 import { until } from '../../support/until.ts';
 
@@ -165,7 +164,7 @@ t.test('a leader with a slow disk hands leadership over', { skip: noStrace }, as
 
 t.test(
   'a follower with a slow disk causes no election and no lost responses',
-  { skip: noStrace || nightlyOnly.skip },
+  { skip: noStrace },
   async (t) => {
     const servers = await threeServers(t, 3, []);
     const [leader] = servers as [Server];

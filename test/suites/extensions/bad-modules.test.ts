@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { builtDqlited } from '../../support/built-program.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
-import { nightlyOnly, sampleOf } from '../../support/settings.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { takePeakBytes } from '../durability/memory-limit.ts';
 import { long, sessionOn } from './sessions.ts';
@@ -62,32 +62,28 @@ for (const threads of sampleOf('MODULE_THREADS', ['2', '0'], 1)) {
   });
 }
 
-t.test(
-  'a transaction without foreign code survives a stuck call and a stuck timer',
-  nightlyOnly,
-  async (t) => {
-    const flags = ['--extension', unruly, '--statement-timeout', '3s', '--sql-threads', '1'];
-    const daemon = await daemonFor(t, flags);
-    const [plain, other] = [await sessionOn(t, daemon), await sessionOn(t, daemon)];
-    await plain.exec(`BEGIN; CREATE TABLE t AS ${long}`);
-    await t.rejects(other.ask('SELECT hang()'), /unruly\.mjs did not return/);
-    await plain.ask('SELECT hang_later()');
-    t.equal(await plain.ask(long), '500000');
-    // A thread may take several statements before its event loop reaches the timer.
-    await until(
-      () => daemon.log().includes('a timer did not return'),
-      () => 'the timer has been stopped',
-    );
-    await t.rejects(
-      plain.ask('SELECT one(0)'),
-      /a timer of the extension unruly\.mjs did not return/,
-    );
-    await plain.exec('COMMIT');
-    t.equal(await other.ask('SELECT one(0), * FROM t'), '1,500000');
-  },
-);
+t.test('a transaction without foreign code survives a stuck call and a stuck timer', async (t) => {
+  const flags = ['--extension', unruly, '--statement-timeout', '3s', '--sql-threads', '1'];
+  const daemon = await daemonFor(t, flags);
+  const [plain, other] = [await sessionOn(t, daemon), await sessionOn(t, daemon)];
+  await plain.exec(`BEGIN; CREATE TABLE t AS ${long}`);
+  await t.rejects(other.ask('SELECT hang()'), /unruly\.mjs did not return/);
+  await plain.ask('SELECT hang_later()');
+  t.equal(await plain.ask(long), '500000');
+  // A thread may take several statements before its event loop reaches the timer.
+  await until(
+    () => daemon.log().includes('a timer did not return'),
+    () => 'the timer has been stopped',
+  );
+  await t.rejects(
+    plain.ask('SELECT one(0)'),
+    /a timer of the extension unruly\.mjs did not return/,
+  );
+  await plain.exec('COMMIT');
+  t.equal(await other.ask('SELECT one(0), * FROM t'), '1,500000');
+});
 
-t.test('there may be many more open transactions than threads', nightlyOnly, async (t) => {
+t.test('there may be many more open transactions than threads', async (t) => {
   const daemon = await daemonFor(t, ['--extension', unruly, '--sql-threads', '2']);
   const databases = Array.from({ length: 12 }, (_, i) => `db${i}`);
   const writers = await Promise.all(databases.map((name) => sessionOn(t, daemon, name)));
@@ -122,125 +118,112 @@ const quickFailures = {
 const loops = [hang, 'upper', /has not loaded within/];
 for (const failures of sampleOf('LOAD_FAILURES', [quickFailures, { loops }], 1)) {
   const kinds = Object.keys(failures).join(', ');
-  t.test(
-    `a module fails its statements if, on a later thread, it ${kinds}`,
-    nightlyOnly,
-    async (t) => {
-      const flag = join(directory, `${kinds}.flag`);
-      const flags = ['--statement-timeout', '4s'];
-      for (const [name, [code, replaced]] of Object.entries(failures)) {
-        const source = `import { existsSync } from 'node:fs';
+  t.test(`a module fails its statements if, on a later thread, it ${kinds}`, async (t) => {
+    const flag = join(directory, `${kinds}.flag`);
+    const flags = ['--statement-timeout', '4s'];
+    for (const [name, [code, replaced]] of Object.entries(failures)) {
+      const source = `import { existsSync } from 'node:fs';
         if (existsSync(${JSON.stringify(flag)})) ${code}
         export default (sqlite) => sqlite.function('${replaced}', (text) => 'replaced');`;
-        flags.push('--extension', await fileWith(`${name}.mjs`, source));
-      }
-      const daemon = await daemonFor(t, [...flags, '--extension', unruly]);
-      await writeFile(flag, '');
-      const a = await sessionOn(t, daemon);
-      t.equal(await a.ask(long), '500000');
-      t.equal(await a.ask('SELECT one(0)'), '1');
-      const start = ['start', '--data-dir', join(directory, 'unused'), '--address', '127.0.0.1:1'];
-      const asked = sampleOf('FAILED_MODULES', Object.entries(failures), 2);
-      for (const [name, [, replaced, reason]] of asked) {
-        const { message } = await a.ask(`SELECT ${replaced}('a')`).catch((error) => error);
-        t.match(message, `the extension ${name}.mjs cannot be loaded`);
-        t.match(message, reason);
-        if (name === 'loops') continue;
-        const alone = ['--extension', join(directory, `${name}.mjs`)];
-        t.match(
-          await builtDqlited([...start, ...alone]),
-          { code: 2, err: reason },
-          'and the start',
-        );
-      }
-    },
-  );
+      flags.push('--extension', await fileWith(`${name}.mjs`, source));
+    }
+    const daemon = await daemonFor(t, [...flags, '--extension', unruly]);
+    await writeFile(flag, '');
+    const a = await sessionOn(t, daemon);
+    t.equal(await a.ask(long), '500000');
+    t.equal(await a.ask('SELECT one(0)'), '1');
+    const start = ['start', '--data-dir', join(directory, 'unused'), '--address', '127.0.0.1:1'];
+    const asked = sampleOf('FAILED_MODULES', Object.entries(failures), 2);
+    for (const [name, [, replaced, reason]] of asked) {
+      const { message } = await a.ask(`SELECT ${replaced}('a')`).catch((error) => error);
+      t.match(message, `the extension ${name}.mjs cannot be loaded`);
+      t.match(message, reason);
+      if (name === 'loops') continue;
+      const alone = ['--extension', join(directory, `${name}.mjs`)];
+      t.match(await builtDqlited([...start, ...alone]), { code: 2, err: reason }, 'and the start');
+    }
+  });
 }
 
 for (const kind of sampleOf('COMMON_MODULES', ['import', 'entry'], 1)) {
-  t.test(
-    `when files change after the start, such as a CommonJS ${kind}`,
-    nightlyOnly,
-    async (t) => {
-      const mount = join(directory, kind);
-      const update = async (version: string): Promise<void> => {
-        await mkdir(join(mount, version), { recursive: true });
-        const files = {
-          'app.mjs': `import { readFileSync } from 'node:fs';
+  t.test(`when files change after the start, such as a CommonJS ${kind}`, async (t) => {
+    const mount = join(directory, kind);
+    const update = async (version: string): Promise<void> => {
+      await mkdir(join(mount, version), { recursive: true });
+      const files = {
+        'app.mjs': `import { readFileSync } from 'node:fs';
           import { imported } from './part.mjs';
           const data = readFileSync(new URL('./data.txt', import.meta.url), 'utf8');
           export default (sqlite) => sqlite.function('seen', () => ['${version}', imported, data].join());`,
-          'part.mjs': `export const imported = '${version}';`,
-          'data.txt': version,
-        };
-        for (const [name, text] of Object.entries(files))
-          await fileWith(`${kind}/${version}/${name}`, text);
-        await symlink(version, join(mount, 'next'));
-        await rename(join(mount, 'next'), join(mount, 'current'));
+        'part.mjs': `export const imported = '${version}';`,
+        'data.txt': version,
       };
-      await update('first');
-      for (const name of ['app.mjs', 'part.mjs', 'data.txt']) {
-        await symlink(`current/${name}`, join(mount, name));
-      }
+      for (const [name, text] of Object.entries(files))
+        await fileWith(`${kind}/${version}/${name}`, text);
+      await symlink(version, join(mount, 'next'));
+      await rename(join(mount, 'next'), join(mount, 'current'));
+    };
+    await update('first');
+    for (const name of ['app.mjs', 'part.mjs', 'data.txt']) {
+      await symlink(`current/${name}`, join(mount, name));
+    }
 
-      /** Writes a CommonJS module, or a module that imports CommonJS files. */
-      const commonModule = async (name: string, version: string): Promise<string> => {
-        await fileWith(`${name}-outer.cjs`, `module.exports = require('./${name}-inner.cjs');`);
-        await fileWith(`${name}-inner.cjs`, `module.exports = '${version}';`);
-        const defining = (value: string) =>
-          `(sqlite) => sqlite.function('${name}', () => ${value});`;
-        if (kind === 'entry')
-          return fileWith(`${name}.cjs`, `module.exports = ${defining(`'${version}'`)}`);
-        const imported = `import outer from './${name}-outer.cjs';`;
-        return fileWith(`${name}.mjs`, `${imported} export default ${defining('outer')}`);
-      };
+    /** Writes a CommonJS module, or a module that imports CommonJS files. */
+    const commonModule = async (name: string, version: string): Promise<string> => {
+      await fileWith(`${name}-outer.cjs`, `module.exports = require('./${name}-inner.cjs');`);
+      await fileWith(`${name}-inner.cjs`, `module.exports = '${version}';`);
+      const defining = (value: string) => `(sqlite) => sqlite.function('${name}', () => ${value});`;
+      if (kind === 'entry')
+        return fileWith(`${name}.cjs`, `module.exports = ${defining(`'${version}'`)}`);
+      const imported = `import outer from './${name}-outer.cjs';`;
+      return fileWith(`${name}.mjs`, `${imported} export default ${defining('outer')}`);
+    };
 
-      const data = JSON.stringify(await fileWith('words.txt', 'first'));
-      const reading = (name: string, expression: string) =>
-        fileWith(
-          `${name}.mjs`,
-          `import { createReadStream, promises } from 'node:fs';
+    const data = JSON.stringify(await fileWith('words.txt', 'first'));
+    const reading = (name: string, expression: string) =>
+      fileWith(
+        `${name}.mjs`,
+        `import { createReadStream, promises } from 'node:fs';
         const text = String(await ${expression});
         export default (sqlite) => sqlite.function('${name}', () => text);`,
-        );
-
-      const modules = [
-        join(mount, 'app.mjs'),
-        await reading('whole', `promises.readFile(${data})`),
-        await reading('streamed', `createReadStream(${data}).toArray()`),
-        await commonModule('kept', 'first'),
-        // A changed CommonJS file also fails the modules that follow.
-        await commonModule('changed', 'first'),
-      ];
-      const daemon = await daemonFor(
-        t,
-        modules.flatMap((path) => ['--extension', path]),
       );
-      await update('second');
-      await rm(join(mount, 'first'), { recursive: true });
-      await commonModule('changed', 'second');
-      await fileWith('words.txt', 'second');
-      const a = await sessionOn(t, daemon);
 
-      await t.test('threads run the first modules after the kubelet replaces them', async (t) => {
-        t.equal(await a.ask('SELECT seen()'), 'first,first,first');
-      });
+    const modules = [
+      join(mount, 'app.mjs'),
+      await reading('whole', `promises.readFile(${data})`),
+      await reading('streamed', `createReadStream(${data}).toArray()`),
+      await commonModule('kept', 'first'),
+      // A changed CommonJS file also fails the modules that follow.
+      await commonModule('changed', 'first'),
+    ];
+    const daemon = await daemonFor(
+      t,
+      modules.flatMap((path) => ['--extension', path]),
+    );
+    await update('second');
+    await rm(join(mount, 'first'), { recursive: true });
+    await commonModule('changed', 'second');
+    await fileWith('words.txt', 'second');
+    const a = await sessionOn(t, daemon);
 
-      await t.test('no thread runs a changed CommonJS file', async (t) => {
-        t.equal(await a.ask('SELECT kept()'), 'first');
-        // A thread that started in time has the first version.
-        t.match(await a.ask('SELECT changed()').catch(String), /^first$|\.cjs has changed/);
-      });
+    await t.test('threads run the first modules after the kubelet replaces them', async (t) => {
+      t.equal(await a.ask('SELECT seen()'), 'first,first,first');
+    });
 
-      await t.test('no thread reads a changed data file', async (t) => {
-        t.equal(await a.ask('SELECT whole()'), 'first');
-        t.match(await a.ask('SELECT streamed()').catch(String), /^first$|words\.txt has changed/);
-      });
-    },
-  );
+    await t.test('no thread runs a changed CommonJS file', async (t) => {
+      t.equal(await a.ask('SELECT kept()'), 'first');
+      // A thread that started in time has the first version.
+      t.match(await a.ask('SELECT changed()').catch(String), /^first$|\.cjs has changed/);
+    });
+
+    await t.test('no thread reads a changed data file', async (t) => {
+      t.equal(await a.ask('SELECT whole()'), 'first');
+      t.match(await a.ask('SELECT streamed()').catch(String), /^first$|words\.txt has changed/);
+    });
+  });
 }
 
-t.test('a file that a module only opens is not kept in memory', nightlyOnly, async (t) => {
+t.test('a file that a module only opens is not kept in memory', async (t) => {
   const sizeBytes = 512 * 1024 ** 2;
   const table = await fileWith('table.bin', 'first');
   await truncate(table, sizeBytes);

@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import t from 'tap';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { build, buildScript, needsCompiler as options } from './c-build.ts';
 
@@ -25,9 +24,7 @@ t.test('the build takes an extension', options, async (t) => {
   t.match(build('--with', source, '--out', engine), { status: 0 });
 });
 
-const nightly = { ...options, skip: nightlyOnly.skip || options.skip };
-
-t.test('the build gives the same bytes from another directory', nightly, async (t) => {
+t.test('the build gives the same bytes from another directory', options, async (t) => {
   const [copy, again] = [join(directory, 'sandbox.c'), join(directory, 'again.wasm')];
   copyFileSync(source, copy);
   t.match(build('--with', copy, '--out', again), { status: 0 });
@@ -36,7 +33,7 @@ t.test('the build gives the same bytes from another directory', nightly, async (
   t.match(build('--with', copy, '--out', again), { status: 1, stderr: /no entry point/ });
 });
 
-t.test('the build takes include directories', nightly, async (t) => {
+t.test('the build takes include directories', options, async (t) => {
   const [headers, main] = [join(directory, 'headers'), join(directory, 'main.c')];
   mkdirSync(headers);
   writeFileSync(join(headers, 'part.h'), '#define CODE 0');

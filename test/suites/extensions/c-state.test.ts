@@ -6,7 +6,7 @@ import t from 'tap';
 import { builtDqlited } from '../../support/built-program.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, temporaryDirectory } from '../../support/daemon.ts';
-import { nightlyOnly, sampleOf } from '../../support/settings.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { ask } from '../../support/web-client.ts';
 import { build, needsCompiler } from './c-build.ts';
@@ -16,11 +16,10 @@ t.setTimeout(needsCompiler.timeout);
 const directory = await temporaryDirectory(t);
 const source = join(import.meta.dirname, 'stateful.c');
 const engine = join(directory, 'own.wasm');
-const nightlyWithCompiler = { ...needsCompiler, skip: nightlyOnly.skip || needsCompiler.skip };
 
 t.test(
   'an entry point that fails prevents the start, with its reason',
-  nightlyWithCompiler,
+  needsCompiler,
   async (t) => {
     t.match(build('--with', source, '-DCREATES_TABLE', '--out', engine), { status: 0 });
     const start = ['start', '--data-dir', join(directory, 'unused'), '--address', '127.0.0.1:1'];
@@ -140,7 +139,7 @@ t.test('a server with two threads', needsCompiler, async (t) => {
 
 t.test(
   'a call that hangs or traps is named, and no state is lost silently',
-  nightlyWithCompiler,
+  needsCompiler,
   async (t) => {
     const flags = ['--engine', engine, '--sql-threads', '1', '--statement-timeout', '2s'];
     const daemon = await daemonFor(t, flags);
@@ -162,7 +161,7 @@ t.test(
 
 t.test(
   'a statement that ignores its timeout fails, and commits nothing',
-  nightlyWithCompiler,
+  needsCompiler,
   async (t) => {
     const daemon = await daemonFor(t, ['--engine', engine, '--statement-timeout', '1s']);
     const a = await sessionOn(t, daemon);

@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import t from 'tap';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { Subscriber } from '../../support/subscriber.ts';
 import { TokenSigner } from '../../support/tokens.ts';
 import { until } from '../../support/until.ts';
@@ -92,25 +91,21 @@ t.test('a token for one database is enough, and reaches no other', async (t) => 
   t.match(await as('rw', 'mine', 'sql', 'mine', 'PRAGMA integrity_check'), { out: /\bok\b/ });
 });
 
-t.test(
-  'SQLite tells a missing table-valued function from a missing table',
-  nightlyOnly,
-  async (t) => {
-    const withView = async (name: string, query: string) =>
-      dqlited([
-        'import',
-        name,
-        await fileOf(name, `CREATE VIEW v AS ${query}`),
-        ...source.servers,
-        '--yes',
-      ]);
-    const called = await withView('called', 'SELECT * FROM /* words */ "completion" (1)');
-    t.match(called, { err: /needs the module completion/ });
-    t.match(await withView('dropped', "SELECT 'from gone(' FROM gone"), { code: 0 });
-  },
-);
+t.test('SQLite tells a missing table-valued function from a missing table', async (t) => {
+  const withView = async (name: string, query: string) =>
+    dqlited([
+      'import',
+      name,
+      await fileOf(name, `CREATE VIEW v AS ${query}`),
+      ...source.servers,
+      '--yes',
+    ]);
+  const called = await withView('called', 'SELECT * FROM /* words */ "completion" (1)');
+  t.match(called, { err: /needs the module completion/ });
+  t.match(await withView('dropped', "SELECT 'from gone(' FROM gone"), { code: 0 });
+});
 
-t.test('or refuses the file, and leaves nothing behind', nightlyOnly, async (t) => {
+t.test('or refuses the file, and leaves nothing behind', async (t) => {
   const cases = {
     duplicates: [
       "CREATE TABLE t (name); CREATE UNIQUE INDEX i ON t (lower(name)); INSERT INTO t VALUES ('É'), ('é')",
@@ -159,7 +154,7 @@ t.test('a replaced collation is not damage, and changes no row in the feed', asy
   );
 });
 
-t.test('a verification names what it skips, and checks the rest', nightlyOnly, async (t) => {
+t.test('a verification names what it skips, and checks the rest', async (t) => {
   await site.commits(
     'app',
     'CREATE TABLE v (a, b); CREATE INDEX folded ON v (fold(a)); CREATE INDEX plain ON v (a)',
@@ -180,7 +175,7 @@ t.test('a verification names what it skips, and checks the rest', nightlyOnly, a
   t.match(await verify(), { code: 1, err: /missing from index plain/ });
 });
 
-t.test('a verification computes the functions that dqlited adds', nightlyOnly, async (t) => {
+t.test('a verification computes the functions that dqlited adds', async (t) => {
   const plain = await siteFor(t);
   const verify = () => dqlited(['backup', 'verify', ...plain.from]);
   await plain.commits(

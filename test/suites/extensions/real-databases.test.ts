@@ -8,7 +8,7 @@ import { seededRandom } from '../../../src/base/random.ts';
 import { connect } from '../../../src/client/index.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
-import { isNightly, nightlyOnly, numberSetting, testSeed } from '../../support/settings.ts';
+import { isNightly, numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { suspend } from '../../support/suspend.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
@@ -20,7 +20,6 @@ import { checks, insertsOf, schema, writeOf } from './workload.ts';
 const clients = numberSetting('MODULE_CLIENTS', { short: 2, full: 2, nightly: 8 });
 const rowsPerPhase = numberSetting('MODULE_ROWS', { short: 1, full: 1, nightly: 100 });
 const options = { skip: noNative, timeout: 900_000 };
-const nightly = { ...options, ...nightlyOnly };
 t.setTimeout(options.timeout);
 
 t.test('through a failover, a lost batch and a restore', options, async (t) => {
@@ -37,7 +36,7 @@ t.test('through a failover, a lost batch and a restore', options, async (t) => {
   const firstRows = Array.from({ length: 20 }, () => insertsOf(random, ++lastId));
   for (const sql of [...schema, ...firstRows.flat()]) await onNative(original, sql);
 
-  await t.test('a server without the extensions refuses the file', nightly, async (t) => {
+  await t.test('a server without the extensions refuses the file', options, async (t) => {
     const plain = await daemonFor(t, ['--engine', 'sqlite-wasm']);
     t.match(await dqlited(['import', 'app', original, '-s', plain.address]), {
       code: 1,
@@ -117,7 +116,7 @@ t.test('through a failover, a lost batch and a restore', options, async (t) => {
   await writing;
   await compare(t, 'app', 'failover');
 
-  await t.test('a lost batch', nightly, async (t) => {
+  await t.test('a lost batch', options, async (t) => {
     // The leader executes writes that no follower receives, and then learns of a newer term.
     const leader = await cluster.leader();
     const followers = cluster.nodes.filter((node) => node !== leader);
@@ -151,7 +150,7 @@ t.test('through a failover, a lost batch and a restore', options, async (t) => {
     await compare(t, 'app', 'rollback');
   });
 
-  await t.test('a restore', nightly, async (t) => {
+  await t.test('a restore', options, async (t) => {
     await succeeding('backup', 'snapshot', ...servers);
     const asCopy = ['--database', 'app', '--as', 'copy'];
     await succeeding('restore', '--from', archive, ...asCopy, ...servers);

@@ -12,15 +12,15 @@ import t, { type Test } from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
-import { nightlyOnly, numberSetting, testSeed } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { nodePackages } from '../interop/tools.ts';
 import { build, needsCompiler } from './c-build.ts';
 import { noNative, startNative } from './native.ts';
 import { sessionOn } from './sessions.ts';
 
-const vectors = numberSetting('REAL_VECTORS', 50_000);
-const texts = numberSetting('REAL_TEXTS', 100_000);
+const vectors = numberSetting('REAL_VECTORS', { short: 40, full: 40, nightly: 50_000 });
+const texts = numberSetting('REAL_TEXTS', { short: 400, full: 400, nightly: 100_000 });
 const turns = numberSetting('REAL_C_TURNS', { short: 40, full: 40, nightly: 4000 });
 const serverCount = numberSetting('REAL_SERVERS', { short: 1, full: 1, nightly: 3 });
 const timeout = 14_400_000;
@@ -141,7 +141,7 @@ function fullText(t: Test, native: Native, path: string) {
   return { write, queries };
 }
 
-const skip = nightlyOnly.skip || noNative || packages.missing;
+const skip = noNative || packages.missing;
 
 t.test('vectors and FTS4', { skip, timeout }, async (t) => {
   const [native, path] = [startNative(t), join(directory, 'full.db')];

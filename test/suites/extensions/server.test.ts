@@ -9,7 +9,7 @@ import { builtDqlited } from '../../support/built-program.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { packageModule } from '../../support/embedded.ts';
-import { nightlyOnly, sampleOf } from '../../support/settings.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { Subscriber } from '../../support/subscriber.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
@@ -104,7 +104,7 @@ t.test('every protocol and command has the definitions', async (t) => {
   t.match(plain.body, '"no such function: absent"', 'a client gets the error of SQLite');
 });
 
-t.test('an index on a replaced function does not count as corruption', nightlyOnly, async (t) => {
+t.test('an index on a replaced function does not count as corruption', async (t) => {
   const site = await siteFor(t, both);
   await site.commits(
     'app',
@@ -119,7 +119,7 @@ t.test('an index on a replaced function does not count as corruption', nightlyOn
   });
 });
 
-t.test('slow code can be interrupted', nightlyOnly, async (t) => {
+t.test('slow code can be interrupted', async (t) => {
   const daemon = await daemonFor(t, [...both, '--statement-timeout', '3s']);
   const open = () => SqlConnection.open(daemon.port, 'app');
   const [a, b] = [await open(), await open()];
@@ -135,7 +135,7 @@ t.test('slow code can be interrupted', nightlyOnly, async (t) => {
   t.strictSame(errorLines(daemon), []);
 });
 
-t.test('status lists the extensions, and reports members that differ', nightlyOnly, async (t) => {
+t.test('status lists the extensions, and reports members that differ', async (t) => {
   const cluster = await TestCluster.empty(t);
   const first = await cluster.add(1, both);
   const second = await startDaemon({
@@ -164,7 +164,7 @@ t.test('members without collations may differ in ICU', async (t) => {
   t.strictSame(Object.keys(sharedSql(loaded)), ['--extension']);
 });
 
-t.test('a test cluster takes extensions', nightlyOnly, async (t) => {
+t.test('a test cluster takes extensions', async (t) => {
   const { startTestCluster } = await packageModule('testing');
   const cluster = await startTestCluster(1, { extensions: [own, unicode] });
   t.teardown(() => cluster.stop());

@@ -6,7 +6,7 @@ import { allWell } from '../../support/acknowledgements.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { dumpHash } from '../../support/dump-hash.ts';
 import { Load } from '../../support/load.ts';
-import { nightlyOnly, numberSetting } from '../../support/settings.ts';
+import { numberSetting } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -92,7 +92,7 @@ t.test('a cluster of three', async (t) => {
     t.strictSame(await load.check(), allWell);
   });
 
-  await t.test('a rolling restart fails no request and changes no role', nightlyOnly, async (t) => {
+  await t.test('a rolling restart fails no request and changes no role', async (t) => {
     const load = await Load.start(cluster.addresses, 4, 'rolling');
     t.teardown(() => load.close());
     const from = performance.now();
@@ -139,7 +139,7 @@ t.test('a cluster of three', async (t) => {
     await identical(cluster);
   });
 
-  await t.test('a leader that is removed or demoted fails no request', nightlyOnly, async (t) => {
+  await t.test('a leader that is removed or demoted fails no request', async (t) => {
     const load = await Load.start(cluster.addresses, 4, 'deposed');
     t.teardown(() => load.close());
     const servers = ['--servers', cluster.addresses.join()];
@@ -163,75 +163,67 @@ t.test('a cluster of three', async (t) => {
     await identical(cluster);
   });
 
-  await t.test(
-    'under load a server joins, and a removed server starts no election',
-    nightlyOnly,
-    async (t) => {
-      const load = await Load.start(cluster.addresses, 4, 'fresh');
-      t.teardown(() => load.close());
-      const fresh = await cluster.add();
-      await cluster.untilRoles({ voter: 3, standby: 1 });
-      const leader = await cluster.leader();
-      const { term } = await cluster.status(leader);
-      const removed = cluster.nodes.find((node) => node !== leader && node !== fresh) as Node;
-      const servers = ['--servers', cluster.addresses.join()];
-      const { code, err } = await dqlited(['cluster', 'remove', removed.address, ...servers]);
-      t.equal(code, 0);
-      t.match(err, `server ${removed.id} at ${removed.address} was removed: you can stop it now`);
-      // Wait until the standby has been promoted to voter. The removed server is still running, and
-      // must not disrupt the leader with elections.
-      await cluster.untilRoles({ voter: 3, standby: 0 });
-      const longestElectionTimeoutMs = 3000;
-      await new Promise((resolve) => setTimeout(resolve, 4 * longestElectionTimeoutMs));
-      t.equal((await cluster.status(leader)).term, term);
-      t.match(
-        (await cluster.status(removed)).noLeaderBecause ?? '',
-        /not a member.* removed, stop it/,
-      );
-      await load.stop();
-      t.strictSame(load.failed, []);
-      t.strictSame(await load.check(), allWell);
-      await removed.process.stop();
-      cluster.nodes.splice(cluster.nodes.indexOf(removed), 1);
-      await identical(cluster);
-    },
-  );
+  await t.test('under load a server joins, and a removed server starts no election', async (t) => {
+    const load = await Load.start(cluster.addresses, 4, 'fresh');
+    t.teardown(() => load.close());
+    const fresh = await cluster.add();
+    await cluster.untilRoles({ voter: 3, standby: 1 });
+    const leader = await cluster.leader();
+    const { term } = await cluster.status(leader);
+    const removed = cluster.nodes.find((node) => node !== leader && node !== fresh) as Node;
+    const servers = ['--servers', cluster.addresses.join()];
+    const { code, err } = await dqlited(['cluster', 'remove', removed.address, ...servers]);
+    t.equal(code, 0);
+    t.match(err, `server ${removed.id} at ${removed.address} was removed: you can stop it now`);
+    // Wait until the standby has been promoted to voter. The removed server is still running, and
+    // must not disrupt the leader with elections.
+    await cluster.untilRoles({ voter: 3, standby: 0 });
+    const longestElectionTimeoutMs = 3000;
+    await new Promise((resolve) => setTimeout(resolve, 4 * longestElectionTimeoutMs));
+    t.equal((await cluster.status(leader)).term, term);
+    t.match(
+      (await cluster.status(removed)).noLeaderBecause ?? '',
+      /not a member.* removed, stop it/,
+    );
+    await load.stop();
+    t.strictSame(load.failed, []);
+    t.strictSame(await load.check(), allWell);
+    await removed.process.stop();
+    cluster.nodes.splice(cluster.nodes.indexOf(removed), 1);
+    await identical(cluster);
+  });
 });
 
-t.test(
-  'of five servers, a standby replaces a voter that stops or is killed',
-  nightlyOnly,
-  async (t) => {
-    const cluster = await TestCluster.of(t, 5);
-    await cluster.untilRoles({ voter: 3, standby: 2 });
-    const load = await Load.start(cluster.addresses);
-    t.teardown(() => load.close());
-    const [first, second] = cluster.nodes as [Node, Node];
+t.test('of five servers, a standby replaces a voter that stops or is killed', async (t) => {
+  const cluster = await TestCluster.of(t, 5);
+  await cluster.untilRoles({ voter: 3, standby: 2 });
+  const load = await Load.start(cluster.addresses);
+  t.teardown(() => load.close());
+  const [first, second] = cluster.nodes as [Node, Node];
 
-    await first.process.stop();
-    const { members } = await cluster.members.members();
-    t.equal(members.filter(({ role }) => role === 'voter').length, 3, 'there are still 3 voters');
-    t.equal(members[0]?.role, 'standby');
-    await cluster.start(first);
-    t.strictSame(load.failed, [], 'stopping the leader fails no request');
+  await first.process.stop();
+  const { members } = await cluster.members.members();
+  t.equal(members.filter(({ role }) => role === 'voter').length, 3, 'there are still 3 voters');
+  t.equal(members[0]?.role, 'standby');
+  await cluster.start(first);
+  t.strictSame(load.failed, [], 'stopping the leader fails no request');
 
-    const killedAt = performance.now();
-    await second.process.kill();
-    await until(
-      async () => {
-        const now = (await cluster.members.members()).members;
-        return now[1]?.role === 'spare' && now.filter(({ role }) => role === 'voter').length === 3;
-      },
-      () => 'another server replaces the killed voter',
-    );
-    t.comment(`a killed voter was replaced after ${(performance.now() - killedAt) | 0} ms`);
-    await cluster.start(second);
-    await cluster.untilRoles({ voter: 3, standby: 2 });
-    await load.stop();
-    t.strictSame(await load.check(), allWell);
-    await identical(cluster);
-  },
-);
+  const killedAt = performance.now();
+  await second.process.kill();
+  await until(
+    async () => {
+      const now = (await cluster.members.members()).members;
+      return now[1]?.role === 'spare' && now.filter(({ role }) => role === 'voter').length === 3;
+    },
+    () => 'another server replaces the killed voter',
+  );
+  t.comment(`a killed voter was replaced after ${(performance.now() - killedAt) | 0} ms`);
+  await cluster.start(second);
+  await cluster.untilRoles({ voter: 3, standby: 2 });
+  await load.stop();
+  t.strictSame(await load.check(), allWell);
+  await identical(cluster);
+});
 
 /** Returns the leader's term. */
 async function termOf(cluster: TestCluster): Promise<number> {

@@ -5,7 +5,7 @@ import { allWell } from '../../support/acknowledgements.ts';
 import { daemonCommand, daemonFor } from '../../support/daemon.ts';
 import { GoLoad, goLoadMissing } from '../../support/go-load.ts';
 import { loseMajority } from '../../support/lose-majority.ts';
-import { nightlyOnly, numberSetting, sampleOf } from '../../support/settings.ts';
+import { numberSetting, sampleOf } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -15,7 +15,6 @@ const clients = numberSetting('GO_CLIENTS', { short: 2, full: 2, nightly: 8 });
 /** Enough writes that the clients use each way to write after a fault. */
 const writes = 16;
 const options = { skip: goLoadMissing ?? false, timeout: 300_000 + rounds * 60_000 };
-const nightly = { ...options, skip: nightlyOnly.skip || options.skip };
 t.setTimeout(2 * options.timeout);
 
 const inDoubt = /may have been executed/;
@@ -99,8 +98,7 @@ const routes = {
 };
 
 for (const [route, names] of Object.entries(routes)) {
-  const routeOptions = route === 'through relays' ? nightly : options;
-  t.test(`go-dqlite neither loses nor repeats a write ${route}`, routeOptions, async (t) => {
+  t.test(`go-dqlite neither loses nor repeats a write ${route}`, options, async (t) => {
     const cluster = await TestCluster.empty(t);
     if (route === 'through relays') {
       // Each server names itself as the leader.
@@ -116,7 +114,7 @@ for (const [route, names] of Object.entries(routes)) {
   });
 }
 
-t.test('ROLLBACK on a sql.Conn succeeds after a failed COMMIT', nightly, async (t) => {
+t.test('ROLLBACK on a sql.Conn succeeds after a failed COMMIT', options, async (t) => {
   const { address } = await daemonFor(t);
   for (const version of [1, 3]) {
     const settings = { clients: 0, style: 'mixed', table: `go${version}`, version };

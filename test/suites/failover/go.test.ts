@@ -3,7 +3,7 @@
 import t from 'tap';
 import { allWell } from '../../support/acknowledgements.ts';
 import { GoLoad, goLoadMissing } from '../../support/go-load.ts';
-import { ciOnly, nightlyOnly, numberSetting } from '../../support/settings.ts';
+import { ciOnly, numberSetting } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 
 /**
@@ -15,7 +15,7 @@ const failoverRounds = numberSetting('FAILOVER_ROUNDS', { short: 1, full: 1, nig
 t.test('under load from go-dqlite', { skip: goLoadMissing ?? false }, async (t) => {
   const cluster = await TestCluster.of(t, 3);
 
-  await t.test('a rolling restart of all servers fails no request', nightlyOnly, async (t) => {
+  await t.test('a rolling restart of all servers fails no request', async (t) => {
     const load = await GoLoad.start(cluster.addresses, { table: 'rolling' });
     t.teardown(() => load.close());
     const from = performance.now();

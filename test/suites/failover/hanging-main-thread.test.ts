@@ -7,7 +7,6 @@ import t from 'tap';
 import { daemonCommand, program, temporaryDirectory } from '../../support/daemon.ts';
 import { freePort } from '../../support/ports.ts';
 import { startServer } from '../../support/server-process.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until, untilLogged } from '../../support/until.ts';
 
@@ -42,8 +41,7 @@ t.test('a leader whose main thread hangs hands over leadership, says why, and en
 
 const inNamespace = ['--pid', '--kill-child', '--mount-proc'];
 const skip =
-  nightlyOnly.skip ||
-  (spawnSync('unshare', [...inNamespace, 'true']).status !== 0 && 'PID namespaces need root');
+  spawnSync('unshare', [...inNamespace, 'true']).status !== 0 && 'PID namespaces need root';
 
 t.test('a hung server ends even as process 1 of a container', { skip }, async (t) => {
   const port = await freePort();

@@ -2,7 +2,6 @@
 
 import t from 'tap';
 import { execute, LibsqlStream, statement } from '../../support/libsql.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -150,47 +149,43 @@ t.test('a write after a PRAGMA is never stored twice, nor after "rolled back"', 
   );
 });
 
-t.test(
-  'a request of which a part is committed does not say that it was rolled back',
-  nightlyOnly,
-  async (t) => {
-    const { leader, url } = await roles('partly');
-    await plain(url, 'CREATE TABLE t (v)');
-    // Kill the leader while each script is running this query. The scripts cannot continue on the
-    // next leader, because their temporary table is lost.
-    const endless =
-      'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n';
-    const texts = [
-      'PRAGMA foreign_keys = ON',
-      'CREATE TEMP TABLE mine (v)',
-      'INSERT INTO t VALUES (1)',
-      endless,
-      'INSERT INTO t VALUES (2)',
-    ];
-    const responses = Promise.all([
-      // With a BEGIN of its own, the script runs as written and does not hold the write lock.
-      plain(url, [...texts, 'BEGIN', 'COMMIT'].join(';')),
-      new LibsqlStream(url).send({ type: 'sequence', sql: texts.join(';') }),
-      new LibsqlStream(url).send({
-        type: 'batch',
-        batch: { steps: texts.map((sql) => ({ stmt: statement(sql) })) },
-      }),
-    ]);
-    const running = async () =>
-      (await (await fetch(`http://${leader.address}/api/sessions`)).text()).match(/RECURSIVE/g)
-        ?.length;
-    await until(
-      async () => (await running()) === 3,
-      () => 'three endless queries',
-    );
-    await leader.process.kill();
-    const [script, [sequence], [batch]] = await responses;
-    t.match(script, { status: 500, body: { code: 'OUTCOME_UNKNOWN', committed: 3 } });
-    t.match(sequence, { code: 'OUTCOME_UNKNOWN', message: /committed up to its statement 3/ });
-    t.strictSame(
-      batch.result.step_errors.map((error) => error?.code ?? 'ok'),
-      ['ok', 'ok', 'ok', 'TRANSACTION_LOST', 'TRANSACTION_LOST'],
-    );
-    t.strictSame((await plain(url, 'SELECT v FROM t')).body, [{ v: 1 }, { v: 1 }, { v: 1 }]);
-  },
-);
+t.test('a request of which a part is committed does not say that it was rolled back', async (t) => {
+  const { leader, url } = await roles('partly');
+  await plain(url, 'CREATE TABLE t (v)');
+  // Kill the leader while each script is running this query. The scripts cannot continue on the
+  // next leader, because their temporary table is lost.
+  const endless =
+    'WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n';
+  const texts = [
+    'PRAGMA foreign_keys = ON',
+    'CREATE TEMP TABLE mine (v)',
+    'INSERT INTO t VALUES (1)',
+    endless,
+    'INSERT INTO t VALUES (2)',
+  ];
+  const responses = Promise.all([
+    // With a BEGIN of its own, the script runs as written and does not hold the write lock.
+    plain(url, [...texts, 'BEGIN', 'COMMIT'].join(';')),
+    new LibsqlStream(url).send({ type: 'sequence', sql: texts.join(';') }),
+    new LibsqlStream(url).send({
+      type: 'batch',
+      batch: { steps: texts.map((sql) => ({ stmt: statement(sql) })) },
+    }),
+  ]);
+  const running = async () =>
+    (await (await fetch(`http://${leader.address}/api/sessions`)).text()).match(/RECURSIVE/g)
+      ?.length;
+  await until(
+    async () => (await running()) === 3,
+    () => 'three endless queries',
+  );
+  await leader.process.kill();
+  const [script, [sequence], [batch]] = await responses;
+  t.match(script, { status: 500, body: { code: 'OUTCOME_UNKNOWN', committed: 3 } });
+  t.match(sequence, { code: 'OUTCOME_UNKNOWN', message: /committed up to its statement 3/ });
+  t.strictSame(
+    batch.result.step_errors.map((error) => error?.code ?? 'ok'),
+    ['ok', 'ok', 'ok', 'TRANSACTION_LOST', 'TRANSACTION_LOST'],
+  );
+  t.strictSame((await plain(url, 'SELECT v FROM t')).body, [{ v: 1 }, { v: 1 }, { v: 1 }]);
+});

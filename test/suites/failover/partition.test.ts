@@ -10,15 +10,14 @@ import { databaseFor } from '../../support/database.ts';
 import { dumpHash } from '../../support/dump-hash.ts';
 import { loadFor } from '../../support/load.ts';
 import { type Host, namespacesMissing, SeparateHosts } from '../../support/namespaces.ts';
-import { nightlyOnly, numberSetting } from '../../support/settings.ts';
 import { untilAcknowledged } from '../../support/unknown-outcome.ts';
 import { until } from '../../support/until.ts';
 
 const skip = namespacesMissing() ?? false;
 /** A leader and one follower are a minority only in a cluster of five. */
-const size = numberSetting('PARTITION_SERVERS', { short: 3, full: 3, nightly: 5 });
+const size = 5;
 
-t.test(`a leader that is cut off, in a cluster of ${size}`, { skip }, async (t) => {
+t.test('a leader that is cut off, in a cluster of five', { skip }, async (t) => {
   const flags = ['--voters', String(size), '--role-interval', '200'];
   const hosts = await SeparateHosts.start(t, size, flags);
   const cluster = new Cluster(hosts.addresses);
@@ -32,9 +31,7 @@ t.test(`a leader that is cut off, in a cluster of ${size}`, { skip }, async (t) 
   await t.test('alone, it serves no stale data, and no acknowledged write is lost', (t) =>
     partition(t, hosts, 0),
   );
-  await t.test('together with one follower, the same holds', nightlyOnly, (t) =>
-    partition(t, hosts, 1),
-  );
+  await t.test('together with one follower, the same holds', (t) => partition(t, hosts, 1));
 });
 
 /**

@@ -5,7 +5,7 @@ import t from 'tap';
 import { askControl } from '../../../src/observe/control.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { endlessStatements } from '../../support/endless-statements.ts';
-import { isNightly, nightlyOnly } from '../../support/settings.ts';
+import { isNightly } from '../../support/settings.ts';
 import { failureOf, SqlConnection } from '../../support/sql-connection.ts';
 import { request } from '../../support/wire.ts';
 
@@ -140,7 +140,7 @@ t.test(
   },
 );
 
-t.test('more long statements than processors take turns, and all end', nightlyOnly, async (t) => {
+t.test('more long statements than processors take turns, and all end', async (t) => {
   const { port } = await daemonFor(t);
   const count = availableParallelism() + 4;
   const clients = await Promise.all(

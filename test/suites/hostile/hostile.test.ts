@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { daemonFor, errorLines } from '../../support/daemon.ts';
-import { nightlyOnly, numberSetting } from '../../support/settings.ts';
+import { numberSetting } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { handshake, request, WireConnection } from '../../support/wire.ts';
 import { decodeRows } from '../../support/wire-rows.ts';
@@ -179,23 +179,19 @@ t.test('the server works after a client', async (t) => {
   t.equal(await daemon.stop(), 0, 'the server stops without an error');
 });
 
-t.test(
-  'an endless statement is interrupted, and other clients are served',
-  nightlyOnly,
-  async (t) => {
-    const daemon = await daemonFor(t, ['--statement-timeout', '500']);
-    const client = await SqlConnection.open(daemon.port, 'endless');
-    for (const sql of [endless, `CREATE TABLE t AS ${endless}`]) {
-      const response = await client.query(sql).catch(String);
-      t.match(response, /interrupted/);
-      await stillServes(daemon.port);
-    }
-    client.close();
-    t.equal(await daemon.stop(), 0);
-  },
-);
+t.test('an endless statement is interrupted, and other clients are served', async (t) => {
+  const daemon = await daemonFor(t, ['--statement-timeout', '500']);
+  const client = await SqlConnection.open(daemon.port, 'endless');
+  for (const sql of [endless, `CREATE TABLE t AS ${endless}`]) {
+    const response = await client.query(sql).catch(String);
+    t.match(response, /interrupted/);
+    await stillServes(daemon.port);
+  }
+  client.close();
+  t.equal(await daemon.stop(), 0);
+});
 
-t.test('the server stops although a client does not read its result', nightlyOnly, async (t) => {
+t.test('the server stops although a client does not read its result', async (t) => {
   const daemon = await daemonFor(t, ['--stop-timeout', '500']);
   const reader = await SqlConnection.open(daemon.port, 'stalled');
   reader.wire.socket.pause();

@@ -7,7 +7,6 @@ import t, { type Test } from 'tap';
 import { askControl } from '../../../src/observe/control.ts';
 import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import type { WireConnection } from '../../support/wire.ts';
@@ -85,34 +84,30 @@ t.test('a server that is not a member', async (t) => {
   t.equal(await daemon.stop(), 0);
 });
 
-t.test(
-  'false peers do not keep a waiting server from joining its cluster',
-  nightlyOnly,
-  async (t) => {
-    const directory = await temporaryDirectory(t);
-    const daemon = await startDaemon({ directory, id: 2, flags: ['--no-bootstrap'] });
-    t.teardown(() => daemon.kill());
-    const target = await listening(t);
-    const from = performance.now();
-    for (let id = 100; id < 200; id++) {
-      const wire = await falsePeer(daemon.port, { id, address: target.address });
-      wire.send(peerMessage.heartbeat(2 ** 48));
-      if (id % 10 === 0) await new Promise((resolve) => setTimeout(resolve, 100));
-      wire.destroy();
-    }
-    const seconds = (performance.now() - from) / 1000;
-    t.ok(target.connections() <= 2 * seconds + 1, `connected ${target.connections()} times`);
-    t.equal((await askControl(directory, 'status', 10_000)).term, 0);
+t.test('false peers do not keep a waiting server from joining its cluster', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const daemon = await startDaemon({ directory, id: 2, flags: ['--no-bootstrap'] });
+  t.teardown(() => daemon.kill());
+  const target = await listening(t);
+  const from = performance.now();
+  for (let id = 100; id < 200; id++) {
+    const wire = await falsePeer(daemon.port, { id, address: target.address });
+    wire.send(peerMessage.heartbeat(2 ** 48));
+    if (id % 10 === 0) await new Promise((resolve) => setTimeout(resolve, 100));
+    wire.destroy();
+  }
+  const seconds = (performance.now() - from) / 1000;
+  t.ok(target.connections() <= 2 * seconds + 1, `connected ${target.connections()} times`);
+  t.equal((await askControl(directory, 'status', 10_000)).term, 0);
 
-    const flags = ['--no-role-management'];
-    const cluster = await startDaemon({ directory: await temporaryDirectory(t), flags });
-    t.teardown(() => cluster.kill());
-    const members = new Cluster([cluster.address]);
-    await members.add(2n, daemon.address);
-    await members.assign(2n, 'voter');
-    await stillServes(cluster.port);
-  },
-);
+  const flags = ['--no-role-management'];
+  const cluster = await startDaemon({ directory: await temporaryDirectory(t), flags });
+  t.teardown(() => cluster.kill());
+  const members = new Cluster([cluster.address]);
+  await members.add(2n, daemon.address);
+  await members.assign(2n, 'voter');
+  await stillServes(cluster.port);
+});
 
 t.test('a false peer with the id of a member cannot raise the term', async (t) => {
   const cluster = await TestCluster.of(t, 3);

@@ -6,7 +6,6 @@ import { promisify } from 'node:util';
 import t from 'tap';
 import { daemonFor, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { cNodeMissing, startCNode } from './c-node.ts';
 import { goReport, pythonReport } from './reports.ts';
 import { shellSession } from './shell-session.ts';
@@ -59,7 +58,7 @@ for (const [i, { name, tool, report }] of programs.entries()) {
 
 // Run the same programs against a C dqlite server, to check that the programs and their expected
 // reports are themselves correct.
-const skip = nightlyOnly.skip || (cNodeMissing() ?? false);
+const skip = cNodeMissing() ?? false;
 t.test('the same programs work on a C server', { skip }, async (t) => {
   const node = await startCNode({ directory: await temporaryDirectory(t) });
   t.teardown(() => node.kill());

@@ -15,7 +15,7 @@ import { promisify } from 'node:util';
 import t from 'tap';
 import { connectCluster } from '../../../src/client/index.ts';
 import { outside } from '../../support/outside.ts';
-import { nightlyOnly, numberSetting, sampleOf } from '../../support/settings.ts';
+import { numberSetting, sampleOf } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { goProgram, nodePackages } from './tools.ts';
 
@@ -26,8 +26,7 @@ const limit = 3;
 const rounds = numberSetting('LIMIT_ROUNDS', { short: 2, full: 2, nightly: 100 });
 
 const at = (path: string) => join(import.meta.dirname, path);
-// The Go program costs more to build than to run, so only the nightly run has it.
-const go = nightlyOnly.skip ? { missing: nightlyOnly.skip } : goProgram(at('go/v3/limits'));
+const go = goProgram(at('go/v3/limits'));
 const packages = nodePackages(at('http'));
 const node = [packages, process.execPath, at('http/limits.mjs'), packages.command];
 const drivers = {

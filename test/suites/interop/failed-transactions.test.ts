@@ -15,7 +15,7 @@ import t from 'tap';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
-import { nightlyOnly, sampleOf } from '../../support/settings.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { goProgram, nodePackages, pythonProgram } from './tools.ts';
 
@@ -24,10 +24,8 @@ t.setTimeout(900_000);
 
 const at = (path) => join(import.meta.dirname, path);
 const go = goProgram(at('go/v3/transactions'));
-// The Python drivers cost more to install than to test, so only the nightly run has them.
-const [python, pythonLibsql] = ['python', 'libsql'].map((name) =>
-  nightlyOnly.skip ? { missing: nightlyOnly.skip } : pythonProgram(name),
-);
+const python = pythonProgram('python');
+const pythonLibsql = pythonProgram('libsql');
 const packages = nodePackages(at('http'));
 const node = (scheme) => [
   process.execPath,
@@ -184,7 +182,7 @@ for (const [name, ways] of sampleOf('IMPATIENT_DRIVERS', Object.entries(waysToGi
 
 t.test(
   'SQLAlchemy releases the write lock after a query that times out',
-  { skip: nightlyOnly.skip || (python.missing ?? false) },
+  { skip: python.missing ?? false },
   async (t) => {
     const { address } = await daemonFor(t, ['--statement-timeout', '2s']);
     const args = [at('transactions/failed_read.py'), address];

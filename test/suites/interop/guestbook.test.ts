@@ -7,7 +7,7 @@ import t from 'tap';
 import { outside } from '../../support/outside.ts';
 import { packedPackage } from '../../support/packed.ts';
 import { freePort, lastingPort, launchServer } from '../../support/server-process.ts';
-import { nightlyOnly, textSetting } from '../../support/settings.ts';
+import { textSetting } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 
 const root = join(import.meta.dirname, '../../..');
@@ -42,7 +42,7 @@ t.test('the package leaves the process to the application', async (t) => {
   );
 });
 
-t.test('the types of the package fit together', nightlyOnly, async (t) => {
+t.test('the types of the package fit together', async (t) => {
   const program = `
     import { type Database, connect } from 'dqlited';
     import { startServer } from 'dqlited/server';
@@ -70,7 +70,7 @@ t.test('the types of the package fit together', nightlyOnly, async (t) => {
   t.equal(status, 0, String(stdout));
 });
 
-t.test('the example is a cluster, and continues without its leader', nightlyOnly, async (t) => {
+t.test('the example is a cluster, and continues without its leader', async (t) => {
   copyFileSync(join(root, 'examples/guestbook/app.js'), join(directory, 'app.mjs'));
   const cluster = await Promise.all([1, 2, 3].map(async () => `127.0.0.1:${await lastingPort()}`));
   const apps = await Promise.all(

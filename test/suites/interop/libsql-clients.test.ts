@@ -11,22 +11,20 @@ import type { TestCertificate } from '../../support/certificates.ts';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
 import { lastingPort } from '../../support/ports.ts';
-import { isNightly, nightlyOnly, sampleOf } from '../../support/settings.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { ask } from '../../support/web-client.ts';
 import { publicCluster } from './public-cluster.ts';
-import { condaPrograms, goProgram, nodePackages, pythonProgram, type Tool } from './tools.ts';
+import { condaPrograms, goProgram, nodePackages, pythonProgram } from './tools.ts';
 import { Workload } from './workload.ts';
 
 // The first run installs the packages.
 t.setTimeout(900_000);
 
-/** Only the nightly run installs and runs the Python and Go clients. */
-const unused: Tool = { command: '', args: [] };
 const tools = {
   node: nodePackages(join(import.meta.dirname, 'http')),
-  python: isNightly ? pythonProgram('libsql') : unused,
-  go: isNightly ? goProgram(join(import.meta.dirname, 'go/libsql-workload')) : unused,
+  python: pythonProgram('libsql'),
+  go: goProgram(join(import.meta.dirname, 'go/libsql-workload')),
   nginx: condaPrograms('nginx'),
 };
 const skip = Object.values(tools).find(({ missing }) => missing)?.missing ?? false;
@@ -116,9 +114,8 @@ t.test(
 
     const trust = [`SSL_CERT_FILE=${web.files.ca}`, `NODE_EXTRA_CA_CERTS=${web.files.ca}`];
     const ways = Object.entries(addresses);
-    const installed = clients.filter(([name]) => isNightly || name === 'node');
     // The order alternates, so that a sample has both ways.
-    const loads = installed.flatMap(([name, line, scheme], i) =>
+    const loads = clients.flatMap(([name, line, scheme], i) =>
       sampleOf('TOKEN_WAYS', i % 2 === 0 ? ways : ways.toReversed(), 1).map(([way, address]) => {
         const database = `${name}-${scheme}-${way}`;
         const token = signer.token({ id: database });
@@ -167,7 +164,7 @@ t.test(
 
 t.test(
   'an idle pool of SQLAlchemy continues, and a replica in a file is told what to use',
-  { skip: nightlyOnly.skip || skip },
+  { skip },
   async (t) => {
     const url = `http://${(await daemonFor(t)).address}`;
     const replicaFile = join(await temporaryDirectory(t), 'replica.db');

@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import t from 'tap';
 import { daemonFor, temporaryDirectory } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 
 const root = join(import.meta.dirname, '../../..');
 
@@ -25,7 +24,7 @@ t.test(
     const file = join(directory, 'examples.mts');
     writeFileSync(file, `${program}\ndatabase.close();\n`);
 
-    await t.test('the types are correct', nightlyOnly, async (t) => {
+    await t.test('the types are correct', async (t) => {
       const compiler = join(root, 'node_modules/typescript/bin/tsc');
       const options = ['--noEmit', '--strict', '--target', 'es2023', '--module', 'nodenext'];
       const types = ['--allowImportingTsExtensions', '--skipLibCheck', '--types', 'node'];

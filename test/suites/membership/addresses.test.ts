@@ -11,7 +11,7 @@ import { Listed, untilThreeVoters } from '../../support/listed.ts';
 import { Load } from '../../support/load.ts';
 import { namespacesMissing, SeparateHosts } from '../../support/namespaces.ts';
 import { lastingPort, launchServer } from '../../support/server-process.ts';
-import { nightlyOnly, sampleOf } from '../../support/settings.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 
@@ -54,7 +54,7 @@ t.test('all servers get new addresses, in turn and at once, and lose no write', 
 
 t.test(
   'with --moves auto, machines that get the addresses of each other need no other command',
-  { skip: nightlyOnly.skip || (namespacesMissing() ?? false) },
+  { skip: namespacesMissing() ?? false },
   async (t) => {
     const hosts = await SeparateHosts.start(t, 3, ['--role-interval', '200', '--moves', 'auto']);
     const cluster = new Cluster(hosts.addresses);
@@ -73,7 +73,7 @@ t.test(
   },
 );
 
-t.test('a copy of a data directory does not vote beside the original', nightlyOnly, async (t) => {
+t.test('a copy of a data directory does not vote beside the original', async (t) => {
   const servers = await Listed.of(t, 3);
   // This test pauses the server whose directory is copied, and the leader can detect that only
   // through a timeout. Preload a module that forces frequent garbage collections, to check that the

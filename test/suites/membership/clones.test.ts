@@ -13,7 +13,6 @@ import { dqlited } from '../../support/command-line.ts';
 import { daemonCommand, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { Listed, untilThreeVoters } from '../../support/listed.ts';
 import { lastingPort, launchServer } from '../../support/server-process.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 
 t.setTimeout(240_000);
@@ -155,50 +154,46 @@ t.test(
   },
 );
 
-t.test(
-  'the members refuse outdated copies that started while all were down',
-  nightlyOnly,
-  async (t) => {
-    const [production, staging] = [await Listed.of(t, 3, auto), await Listed.of(t, 3, auto)];
-    const startProduction = async (count) => {
-      await production.startAll();
-      for (const address of production.addresses) {
-        await until(
-          async () => {
-            const known = Object.values((await reportOf(address)).milestones);
-            return known.filter(({ starts }) => starts === count).length === 3;
-          },
-          () => `${address} knows of ${count} starts`,
-        );
-      }
-    };
-    const stopProduction = () => Promise.all(production.processes.map((one) => one.stop()));
-    await startProduction(1);
-    await post(production.addresses[0], 'CREATE TABLE orders AS VALUES (1), (2), (3)');
-    await stopProduction();
-    for (const at of [0, 1]) await copy(production.directory(at), staging.directory(at));
-    await startProduction(2);
-    await stopProduction();
+t.test('the members refuse outdated copies that started while all were down', async (t) => {
+  const [production, staging] = [await Listed.of(t, 3, auto), await Listed.of(t, 3, auto)];
+  const startProduction = async (count) => {
+    await production.startAll();
+    for (const address of production.addresses) {
+      await until(
+        async () => {
+          const known = Object.values((await reportOf(address)).milestones);
+          return known.filter(({ starts }) => starts === count).length === 3;
+        },
+        () => `${address} knows of ${count} starts`,
+      );
+    }
+  };
+  const stopProduction = () => Promise.all(production.processes.map((one) => one.stop()));
+  await startProduction(1);
+  await post(production.addresses[0], 'CREATE TABLE orders AS VALUES (1), (2), (3)');
+  await stopProduction();
+  for (const at of [0, 1]) await copy(production.directory(at), staging.directory(at));
+  await startProduction(2);
+  await stopProduction();
 
-    await staging.startAll([0, 1]);
-    await post(staging.addresses[0], 'DELETE FROM orders');
-    await production.start(2);
-    await until(
-      () => /refused a server/.test(production.processes[2].log()),
-      () => `the copies' leader is refused: ${production.processes[2].log()}`,
-    );
-    await production.start(1);
-    const { id } = await reportOf(staging.addresses[0]);
-    await t.rejects(
-      new Cluster(production.addresses).join(id, staging.addresses[0], AbortSignal.timeout(60_000)),
-      /is newer/,
-    );
-    await production.start(0);
-    t.same(await Promise.all(production.addresses.map(orders)), [3, 3, 3]);
-  },
-);
+  await staging.startAll([0, 1]);
+  await post(staging.addresses[0], 'DELETE FROM orders');
+  await production.start(2);
+  await until(
+    () => /refused a server/.test(production.processes[2].log()),
+    () => `the copies' leader is refused: ${production.processes[2].log()}`,
+  );
+  await production.start(1);
+  const { id } = await reportOf(staging.addresses[0]);
+  await t.rejects(
+    new Cluster(production.addresses).join(id, staging.addresses[0], AbortSignal.timeout(60_000)),
+    /is newer/,
+  );
+  await production.start(0);
+  t.same(await Promise.all(production.addresses.map(orders)), [3, 3, 3]);
+});
 
-t.test('three servers with one order', nightlyOnly, async (t) => {
+t.test('three servers with one order', async (t) => {
   const servers = await Listed.of(t, 3);
   await servers.startAll();
   await post(servers.addresses[0], 'CREATE TABLE orders AS VALUES (1)');

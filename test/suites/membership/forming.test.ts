@@ -8,7 +8,6 @@ import { Cluster, reportOf } from '../../../src/wire/queries/cluster.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { Listed } from '../../support/listed.ts';
 import { lastingPort } from '../../support/server-process.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 
 t.setTimeout(240_000);
@@ -55,24 +54,20 @@ t.test('three servers with one list', async (t) => {
   });
 });
 
-t.test(
-  'a server that an operator has added knows the name of the cluster',
-  nightlyOnly,
-  async (t) => {
-    const base = await temporaryDirectory(t);
-    const first = await startDaemon({ directory: join(base, '1') });
-    t.teardown(() => first.kill());
-    const flags = ['--no-bootstrap'];
-    const added = await startDaemon({ id: 2, directory: join(base, '2'), flags });
-    t.teardown(() => added.kill());
-    await new Cluster([first.address]).add(2n, added.address);
-    const { cluster } = await reportOf(first.address);
-    await until(
-      async () => (await reportOf(added.address)).cluster === cluster,
-      () => 'both name the same cluster',
-    );
-  },
-);
+t.test('a server that an operator has added knows the name of the cluster', async (t) => {
+  const base = await temporaryDirectory(t);
+  const first = await startDaemon({ directory: join(base, '1') });
+  t.teardown(() => first.kill());
+  const flags = ['--no-bootstrap'];
+  const added = await startDaemon({ id: 2, directory: join(base, '2'), flags });
+  t.teardown(() => added.kill());
+  await new Cluster([first.address]).add(2n, added.address);
+  const { cluster } = await reportOf(first.address);
+  await until(
+    async () => (await reportOf(added.address)).cluster === cluster,
+    () => 'both name the same cluster',
+  );
+});
 
 t.test('servers of different clusters refuse each other, with the names of both', async (t) => {
   const base = await temporaryDirectory(t);

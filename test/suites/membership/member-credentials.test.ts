@@ -11,7 +11,6 @@ import { TestAuthority } from '../../support/certificates.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { lastingPort } from '../../support/ports.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { TokenSigner } from '../../support/tokens.ts';
 import { until } from '../../support/until.ts';
@@ -51,28 +50,24 @@ for (const flags of [keys, ['--access', access]]) {
   });
 }
 
-t.test(
-  'a cluster with tokens needs --insecure, until it has migrated to TLS',
-  nightlyOnly,
-  async (t) => {
-    const cluster = await TestCluster.empty(t, keys);
-    for (const id of [1, 2, 3]) await cluster.add(id, ['--insecure']);
-    await cluster.untilRoles({ voter: 3 });
-    const login = { servers: cluster.addresses, database: 'app', authToken: signer.token() };
-    const database = await connect(login);
-    t.teardown(() => database.close());
-    await database.exec('CREATE TABLE t (v)');
+t.test('a cluster with tokens needs --insecure, until it has migrated to TLS', async (t) => {
+  const cluster = await TestCluster.empty(t, keys);
+  for (const id of [1, 2, 3]) await cluster.add(id, ['--insecure']);
+  await cluster.untilRoles({ voter: 3 });
+  const login = { servers: cluster.addresses, database: 'app', authToken: signer.token() };
+  const database = await connect(login);
+  t.teardown(() => database.close());
+  await database.exec('CREATE TABLE t (v)');
 
-    for (const node of cluster.nodes) {
-      await cluster.untilApplied();
-      await node.process.stop();
-      const { port } = node.process;
-      await t.rejects(startDaemon({ ...node, port, flags: keys }), /no credentials.*--insecure/);
-      await cluster.start(node, migrating);
-      await database.exec('INSERT INTO t VALUES (?)', [node.id]);
-    }
+  for (const node of cluster.nodes) {
     await cluster.untilApplied();
-    t.equal(await database.query('SELECT sum(v) FROM t').value(), 6);
-    await refusesJoin(t, (await cluster.leader()).address);
-  },
-);
+    await node.process.stop();
+    const { port } = node.process;
+    await t.rejects(startDaemon({ ...node, port, flags: keys }), /no credentials.*--insecure/);
+    await cluster.start(node, migrating);
+    await database.exec('INSERT INTO t VALUES (?)', [node.id]);
+  }
+  await cluster.untilApplied();
+  t.equal(await database.query('SELECT sum(v) FROM t').value(), 6);
+  await refusesJoin(t, (await cluster.leader()).address);
+});

@@ -6,7 +6,6 @@ import { Database } from '../../../src/client/database.ts';
 import { Cluster, leaderKnownBy } from '../../../src/wire/queries/cluster.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { lastingPort } from '../../support/server-process.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -92,54 +91,46 @@ t.test('a removal waits for a change that is in progress', async (t) => {
   );
 });
 
-t.test(
-  'a leader that was demoted or removed knows the next leader at once',
-  nightlyOnly,
-  async (t) => {
-    const cluster = await TestCluster.empty(t, ['--no-role-management']);
-    for (let i = 0; i < 4; i++) await cluster.add();
-    for (const { id } of cluster.nodes.slice(1)) await cluster.members.assign(BigInt(id), 'voter');
+t.test('a leader that was demoted or removed knows the next leader at once', async (t) => {
+  const cluster = await TestCluster.empty(t, ['--no-role-management']);
+  for (let i = 0; i < 4; i++) await cluster.add();
+  for (const { id } of cluster.nodes.slice(1)) await cluster.members.assign(BigInt(id), 'voter');
 
-    for (const change of [['assign', 'spare'], ['remove']] as const) {
-      const former = await cluster.leader();
-      const [verb, ...role] = change;
-      const only = ['--servers', former.address];
-      const changed = await dqlited(['cluster', verb, former.address, ...role, ...only]);
-      t.equal(changed.code, 0, changed.err);
-      const named = await leaderKnownBy(former.address);
-      t.not(named?.id ?? 0n, 0n, `the leader after ${verb}`);
-      t.not(named?.address, former.address);
-      const { out } = await dqlited(['cluster', 'leader', ...only]);
-      t.equal(out, `${named?.address}\n`, 'a client finds the new leader through the former one');
-    }
-  },
-);
+  for (const change of [['assign', 'spare'], ['remove']] as const) {
+    const former = await cluster.leader();
+    const [verb, ...role] = change;
+    const only = ['--servers', former.address];
+    const changed = await dqlited(['cluster', verb, former.address, ...role, ...only]);
+    t.equal(changed.code, 0, changed.err);
+    const named = await leaderKnownBy(former.address);
+    t.not(named?.id ?? 0n, 0n, `the leader after ${verb}`);
+    t.not(named?.address, former.address);
+    const { out } = await dqlited(['cluster', 'leader', ...only]);
+    t.equal(out, `${named?.address}\n`, 'a client finds the new leader through the former one');
+  }
+});
 
-t.test(
-  'transfers end at their targets after a bare majority has restarted',
-  nightlyOnly,
-  async (t) => {
-    const cluster = await TestCluster.empty(t, ['--voters', '5']);
-    for (let at = 0; at < 5; at++) await cluster.add();
-    await cluster.untilRoles({ voter: 5 });
-    await cluster.untilApplied();
-    await cluster.kill();
-    const running = cluster.nodes.slice(0, 3);
-    await Promise.all(running.map((node) => cluster.start(node)));
-    const transferTo = async ({ address }: Node) => {
-      const ended = await dqlited(['cluster', 'transfer', address, '--servers', address]);
-      t.match(ended, { code: 0, err: `${address} is now the leader\n` });
-    };
-    for (const node of running) await transferTo(node);
-    // This server hears from too few voters to rule out an election that it has forgotten.
-    await cluster.kill([running[1]]);
-    await cluster.start(running[1]);
-    await transferTo(running[0]);
-    await transferTo(running[2]);
-  },
-);
+t.test('transfers end at their targets after a bare majority has restarted', async (t) => {
+  const cluster = await TestCluster.empty(t, ['--voters', '5']);
+  for (let at = 0; at < 5; at++) await cluster.add();
+  await cluster.untilRoles({ voter: 5 });
+  await cluster.untilApplied();
+  await cluster.kill();
+  const running = cluster.nodes.slice(0, 3);
+  await Promise.all(running.map((node) => cluster.start(node)));
+  const transferTo = async ({ address }: Node) => {
+    const ended = await dqlited(['cluster', 'transfer', address, '--servers', address]);
+    t.match(ended, { code: 0, err: `${address} is now the leader\n` });
+  };
+  for (const node of running) await transferTo(node);
+  // This server hears from too few voters to rule out an election that it has forgotten.
+  await cluster.kill([running[1]]);
+  await cluster.start(running[1]);
+  await transferTo(running[0]);
+  await transferTo(running[2]);
+});
 
-t.test('a voter whose data directory was emptied gets the log again', nightlyOnly, async (t) => {
+t.test('a voter whose data directory was emptied gets the log again', async (t) => {
   // The test needs the same leader throughout, because a new one would not know that the wiped
   // member had acknowledged entries before.
   const cluster = await TestCluster.of(t, 3);

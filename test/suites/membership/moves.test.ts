@@ -15,7 +15,6 @@ import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { Listed, untilThreeVoters } from '../../support/listed.ts';
 import { readMilestones } from '../../support/milestones.ts';
 import { lastingPort } from '../../support/server-process.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -129,7 +128,7 @@ t.test('only an operator moves a server', async (t) => {
   t.match(await reportOf(moved), { isPinned: true });
 });
 
-t.test('writes that a copy has displaced are kept and reported', nightlyOnly, async (t) => {
+t.test('writes that a copy has displaced are kept and reported', async (t) => {
   const { production, staging } = await outdatedCopy(t, auto);
   await staging.start(0);
   await untilLogged(staging.processes[0], /without a check by every member/);
@@ -156,35 +155,31 @@ t.test('writes that a copy has displaced are kept and reported', nightlyOnly, as
   }
 });
 
-t.test(
-  "a confirmed move does not wait out the rest of the archive's writer",
-  nightlyOnly,
-  async (t) => {
-    const archive = await temporaryDirectory(t);
-    const servers = await Listed.of(t, 3, ['--backup-to', archive]);
-    await servers.startAll();
-    await untilThreeVoters(servers);
-    const lease = join(archive, (await reportOf(servers.addresses[0])).cluster, 'writer');
-    const holder = () => readFile(lease).then(decodeHolder, () => undefined);
-    const untilArchiving = () =>
-      until(
-        async () => servers.addresses.includes((await holder())?.address),
-        () => 'a member holds the lease',
-      );
-    await untilArchiving();
-    await servers.moveAll([await lastingPort(), await lastingPort(), await lastingPort()]);
-    const resting = { ...(await holder()), restMs: 600_000 };
-    await writeFile(lease, encodeHolder(resting));
-    // A refused connection would prove that the writer is gone.
-    const firewall = createServer((socket) => socket.destroy());
-    firewall.listen(Number(resting.address.split(':')[1]), '127.0.0.1');
-    t.teardown(() => firewall.close());
-    await servers.startAll();
-    await t.resolves(untilArchiving());
-  },
-);
+t.test("a confirmed move does not wait out the rest of the archive's writer", async (t) => {
+  const archive = await temporaryDirectory(t);
+  const servers = await Listed.of(t, 3, ['--backup-to', archive]);
+  await servers.startAll();
+  await untilThreeVoters(servers);
+  const lease = join(archive, (await reportOf(servers.addresses[0])).cluster, 'writer');
+  const holder = () => readFile(lease).then(decodeHolder, () => undefined);
+  const untilArchiving = () =>
+    until(
+      async () => servers.addresses.includes((await holder())?.address),
+      () => 'a member holds the lease',
+    );
+  await untilArchiving();
+  await servers.moveAll([await lastingPort(), await lastingPort(), await lastingPort()]);
+  const resting = { ...(await holder()), restMs: 600_000 };
+  await writeFile(lease, encodeHolder(resting));
+  // A refused connection would prove that the writer is gone.
+  const firewall = createServer((socket) => socket.destroy());
+  firewall.listen(Number(resting.address.split(':')[1]), '127.0.0.1');
+  t.teardown(() => firewall.close());
+  await servers.startAll();
+  await t.resolves(untilArchiving());
+});
 
-t.test('an only member moves freely, unless it has an archive', nightlyOnly, async (t) => {
+t.test('an only member moves freely, unless it has an archive', async (t) => {
   const [directory, copied] = [await temporaryDirectory(t), await temporaryDirectory(t)];
   const start = async (options) => {
     const server = await startDaemon(options);
@@ -225,7 +220,7 @@ t.test('an only member moves freely, unless it has an archive', nightlyOnly, asy
 });
 
 for (const role of ['standby', 'spare']) {
-  t.test(`a removed ${role} does not return, at any address`, nightlyOnly, async (t) => {
+  t.test(`a removed ${role} does not return, at any address`, async (t) => {
     const cluster = await TestCluster.empty(t, role === 'spare' ? ['--standbys', '0'] : []);
     const [leader, removed] = [await cluster.add(), await cluster.add()];
     await cluster.untilRoles({ voter: 1, [role]: 1 });

@@ -4,7 +4,7 @@ import { readdir } from 'node:fs/promises';
 import t, { type Test } from 'tap';
 import { inspectDataDirectory } from '../../../src/admin/offline/inspection.ts';
 import { errorLines } from '../../support/daemon.ts';
-import { nightlyOnly, numberSetting, sampleOf } from '../../support/settings.ts';
+import { numberSetting, sampleOf } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { Data } from './data.ts';
@@ -43,8 +43,8 @@ for (const [i, layout] of sampleOf('MIXED_LAYOUTS', [...layouts.entries()], 1)) 
       firstPort: firstPort + i * portsPerLayout,
     });
     const data = new Data(cluster);
-    for (const { name, options, run } of scenarios) {
-      await t.test(name, { ...options, timeout: 100_000 }, (t) => run(t, cluster, data, layout));
+    for (const { name, run } of scenarios) {
+      await t.test(name, { timeout: 100_000 }, (t) => run(t, cluster, data, layout));
       if (!t.passing()) break;
     }
   });
@@ -52,7 +52,6 @@ for (const [i, layout] of sampleOf('MIXED_LAYOUTS', [...layouts.entries()], 1)) 
 
 interface Scenario {
   readonly name: string;
-  readonly options?: typeof nightlyOnly;
   run(t: Test, cluster: MixedCluster, data: Data, layout: readonly Kind[]): Promise<void>;
 }
 
@@ -103,7 +102,6 @@ const scenarios: readonly Scenario[] = [
   },
   {
     name: 'a killed leader that missed more than the log holds catches up',
-    options: nightlyOnly,
     async run(t, cluster, data) {
       for (const victim of oneOfEachKind(cluster)) {
         await cluster.lead(victim);
@@ -134,7 +132,6 @@ const scenarios: readonly Scenario[] = [
   },
   {
     name: 'a leader of either kind adds, promotes, demotes and removes members',
-    options: nightlyOnly,
     async run(t, cluster, data) {
       for (const leader of oneOfEachKind(cluster)) {
         for (const kind of ['C', 'dqlited'] as const) {
@@ -165,7 +162,6 @@ const scenarios: readonly Scenario[] = [
   },
   {
     name: 'a cluster stops and starts again',
-    options: nightlyOnly,
     async run(t, cluster, data) {
       for (const member of cluster.members) t.equal(await member.process.stop(), 0, member.kind);
       for (const member of cluster.members) t.same(errorLines(member.process), []);

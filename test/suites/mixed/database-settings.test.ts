@@ -3,7 +3,6 @@
 import t from 'tap';
 import { connect } from '../../../src/client/index.ts';
 import { dqlited } from '../../support/command-line.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { MixedCluster } from './mixed-cluster.ts';
@@ -54,7 +53,7 @@ t.test(
 
 t.test(
   'a C server cannot be added while a limit is in use',
-  { skip: cNodeMissing() ?? nightlyOnly.skip, timeout: 180_000 },
+  { skip: cNodeMissing() ?? false, timeout: 180_000 },
   async (t) => {
     const cluster = await MixedCluster.create(t, { firstPort: 22780 });
     const { address } = await cluster.add('dqlited');

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { isJoining } from '../../../src/storage/directory/app-files.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
-import { ciOnly, nightlyOnly } from '../../support/settings.ts';
+import { ciOnly, sampleOf } from '../../support/settings.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { shellProgram } from '../interop/tools.ts';
 import { Data } from './data.ts';
@@ -36,10 +36,10 @@ const ends = [
   ['stop', 'kill'],
   ['kill', 'stop'],
 ] as const;
-for (const [i, [first, next]] of ends.entries()) {
+for (const [i, [first, next]] of sampleOf('PROGRAM_CHANGES', ends, 1).entries()) {
   t.test(
     `three servers change their program at the same time (${first}, then ${next}), and back`,
-    { skip: cNodeMissing() ?? nightlyOnly.skip, timeout: 60_000 },
+    { skip: cNodeMissing() ?? false, timeout: 60_000 },
     async (t) => {
       const cluster = await MixedCluster.create(t, { firstPort: 21960 + 3 * i });
       const data = new Data(cluster);

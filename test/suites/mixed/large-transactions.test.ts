@@ -1,7 +1,6 @@
 // Plan: long
 
 import t from 'tap';
-import { nightlyOnly } from '../../support/settings.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { disagreements } from './images.ts';
 import { MixedCluster } from './mixed-cluster.ts';
@@ -39,7 +38,7 @@ t.test(
 
 t.test(
   'a C server gets a large transaction from a leader other than the one that added it',
-  { skip: cNodeMissing() ?? nightlyOnly.skip },
+  { skip: cNodeMissing() ?? false },
   async (t) => {
     const cluster = await MixedCluster.create(t, { firstPort: 22910, snapshotEvery: 100_000 });
     const first = await cluster.add('dqlited');

@@ -1,7 +1,7 @@
 // Plan: long
 
 import t, { type Test } from 'tap';
-import { ciOnly, isNightly, nightlyOnly } from '../../support/settings.ts';
+import { ciOnly } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { cNodeMissing } from '../interop/c-node.ts';
 import { type Load, startGoLoad, startOwnLoad } from './load.ts';
@@ -49,11 +49,6 @@ async function migrate(t: Test, operator: Operator): Promise<void> {
     t.same(await operator.lost(database, rows), [], `dqlited has ${rows} rows of ${database}`);
   }
 
-  // On every commit, clusters.test.ts checks that C servers get all data from a dqlited leader.
-  if (!isNightly) {
-    t.pass('the way back to C servers', nightlyOnly);
-    return;
-  }
   const toC = await startLoads(t, 'back', addresses);
   await operator.follow('Back to C servers', () => untilMoreWrites(toC));
   await stopLoads(t, operator, toC, 'dqlited to C');

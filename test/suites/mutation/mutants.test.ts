@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { transformSync } from 'esbuild';
 import t from 'tap';
 import { plansUnder } from '../../plan.ts';
-import { isNightly, nightlyOnly } from '../../support/settings.ts';
+import { isNightly } from '../../support/settings.ts';
 import { judgesInProcess, judgesOf } from './judges.ts';
 import { instrument, sampleOf } from './mutants.ts';
 import { recordedSurvivors } from './survivors.ts';
@@ -88,7 +88,7 @@ t.test('the command kills what a test notices', async (t) => {
   t.equal(judged.status, 0);
 });
 
-t.test('the command reports what no test notices', nightlyOnly, async (t) => {
+t.test('the command reports what no test notices', async (t) => {
   const unjudged = mutate('^test/vfs/page-source');
   t.match(unjudged.stdout, /^0 killed, [1-5] survived/m);
   t.equal(unjudged.status, 1);

@@ -10,7 +10,7 @@ import { readMilestones } from '../../support/milestones.ts';
 import { numberSetting, testSeed } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { coveringPairs } from './pairs.ts';
-import { ipOf, needsSite, nightlySite, Site } from './site.ts';
+import { ipOf, needsSite, Site } from './site.ts';
 
 t.setTimeout(1800_000);
 
@@ -107,7 +107,7 @@ t.test('an outdated copy stays out, whoever is down', needsSite, async (t) => {
   }
 });
 
-t.test('a complete copy has moved, even after a crash under load', nightlySite, async (t) => {
+t.test('a complete copy has moved, even after a crash under load', needsSite, async (t) => {
   const site = await Site.open(t, { tls: true });
   await site.form();
   site.zone.machines = [1, 2, 3, 4];

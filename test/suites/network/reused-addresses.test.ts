@@ -6,7 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
 import { freshForMs } from '../../../src/wire/dialing/resolver.ts';
-import { nightlyOnly, numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 import { enterPrivateNetwork } from './private-network.ts';
 import { TwoClusters } from './two-clusters.ts';
@@ -87,7 +87,7 @@ t.test('two clusters that share a CA', needsRoot, async (t) => {
     t.strictSame(await site.strayDatabases(), [], 'after a crash');
   });
 
-  await t.test('generated changes send no write to the other cluster', nightlyOnly, async (t) => {
+  await t.test('generated changes send no write to the other cluster', async (t) => {
     const random = seededRandom(testSeed);
     const pick = <T>(from: readonly T[]): T => from[random.int(0, from.length - 1)];
     const named = () => production.filter(({ isNamed }) => isNamed);
@@ -117,7 +117,7 @@ t.test('two clusters that share a CA', needsRoot, async (t) => {
       },
       outage: () => site.publish(true),
     };
-    const count = numberSetting('ADDRESS_CHANGES', 200);
+    const count = numberSetting('ADDRESS_CHANGES', { short: 7, full: 7, nightly: 200 });
     // Each kind occurs once before any occurs again.
     let due: string[] = [];
     for (let step = 0; step < count; step++) {

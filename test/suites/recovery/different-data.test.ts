@@ -10,7 +10,6 @@ import { dialWithNode } from '../../../src/wire/socket.ts';
 import { startDaemon } from '../../support/daemon.ts';
 import { Listed, untilThreeVoters } from '../../support/listed.ts';
 import { Load } from '../../support/load.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { steadyCluster } from '../../support/steady-clock.ts';
 import { noDiskHandover } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
@@ -50,7 +49,6 @@ async function untilEqual(addresses: readonly string[], index: number): Promise<
 
 t.test(
   'a leader with a damaged page serves no databases any more, and another one leads',
-  nightlyOnly,
   async (t) => {
     // DataFingerprints follow the wall clock. If it ran ahead of the timers, each one would be replaced
     // before it was compared.

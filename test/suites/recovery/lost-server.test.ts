@@ -4,7 +4,6 @@ import t from 'tap';
 import { Database } from '../../../src/client/database.ts';
 import { reportOf } from '../../../src/wire/queries/cluster.ts';
 import { Listed, untilThreeVoters } from '../../support/listed.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 
 // Allow extra time, because this test takes several times as long on a busy machine.
@@ -24,9 +23,7 @@ const servers = await Listed.of(t, 3);
 await servers.startAll();
 
 for (const [when, running] of Object.entries(cases)) {
-  // A server that finds no other is the most likely to found a second cluster.
-  const options = running.length === 0 ? {} : nightlyOnly;
-  t.test(`the first server loses its disk and starts as usual ${when}`, options, async (t) => {
+  t.test(`the first server loses its disk and starts as usual ${when}`, async (t) => {
     const before = await untilThreeVoters(servers);
     const [first = ''] = servers.addresses;
     const { cluster } = await reportOf(first);

@@ -13,7 +13,6 @@ import t from 'tap';
 import { inspectDataDirectory } from '../../../src/admin/offline/inspection.ts';
 import { daemonCommand, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { launchServer } from '../../support/server-process.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -68,25 +67,21 @@ t.test('a cluster of three', async (t) => {
     await sql(first, `INSERT INTO t VALUES ('${value}')`);
   await cluster.untilApplied();
 
-  await t.test(
-    'a member with a damaged log waits for a leader, then repairs itself',
-    nightlyOnly,
-    async (t) => {
-      await third.process.stop();
-      for (const node of [first, second]) await node.process.kill();
-      const { path, bytes } = damageLog(third.directory, 'FLIP-THIS');
-      const { server, ready } = launchServer(daemonCommand({ ...third, port: third.process.port }));
-      third.process = server;
-      await untilLogged(third, 'its files are damaged');
-      t.ok(readFileSync(path).equals(bytes), 'the files stay in place while there is no leader');
-      await Promise.all([cluster.start(first), cluster.start(second), ready]);
-      await untilAdmitted(third);
-      t.equal(await sql(third, 'SELECT count(*) FROM t'), '3');
-      const [aside] = (await cluster.status(third)).setAside ?? [];
-      t.ok(aside?.isDamaged);
-      t.ok(readFileSync(path.replace(third.directory, aside?.path ?? '')).equals(bytes));
-    },
-  );
+  await t.test('a member with a damaged log waits for a leader, then repairs itself', async (t) => {
+    await third.process.stop();
+    for (const node of [first, second]) await node.process.kill();
+    const { path, bytes } = damageLog(third.directory, 'FLIP-THIS');
+    const { server, ready } = launchServer(daemonCommand({ ...third, port: third.process.port }));
+    third.process = server;
+    await untilLogged(third, 'its files are damaged');
+    t.ok(readFileSync(path).equals(bytes), 'the files stay in place while there is no leader');
+    await Promise.all([cluster.start(first), cluster.start(second), ready]);
+    await untilAdmitted(third);
+    t.equal(await sql(third, 'SELECT count(*) FROM t'), '3');
+    const [aside] = (await cluster.status(third)).setAside ?? [];
+    t.ok(aside?.isDamaged);
+    t.ok(readFileSync(path.replace(third.directory, aside?.path ?? '')).equals(bytes));
+  });
 
   const losses = {
     'a damaged vote': {
@@ -123,7 +118,7 @@ t.test('a cluster of three', async (t) => {
     },
   };
   for (const [name, { cause, flags }] of Object.entries(losses)) {
-    await t.test(`a member with ${name} is admitted again`, nightlyOnly, async (t) => {
+    await t.test(`a member with ${name} is admitted again`, async (t) => {
       await third.process.stop();
       cause();
       await cluster.start(third, flags);
@@ -152,65 +147,55 @@ t.test('a cluster of three', async (t) => {
 
   const ways = Object.entries({ removed: rmSync, emptied: truncateSync });
   for (const [how, lose] of ways) {
-    await t.test(
-      `a member whose open segments and commit note are ${how} waits`,
-      nightlyOnly,
-      async (t) => {
-        await third.process.kill();
-        await cluster.members.leader(AbortSignal.timeout(60_000));
-        await sql(first, `INSERT INTO t VALUES ('${how}')`);
-        for (const node of [first, second]) await node.process.kill();
-        for (const name of readdirSync(first.directory)) {
-          if (/^(open-|committed)/.test(name)) lose(join(first.directory, name));
-        }
-        const { findings } = await inspectDataDirectory(first.directory);
-        t.match(findings.map(({ what }) => what).join(), /the end of the log is missing/);
-        const { server, ready } = launchServer(
-          daemonCommand({ ...first, port: first.process.port }),
-        );
-        first.process = server;
-        await cluster.start(third);
-        await untilLogged(first, 'does not vote until a leader admits it');
-        await Promise.all([cluster.start(second), ready]);
-        await untilAdmitted(first);
-        t.equal(await sql(first, `SELECT count(*) FROM t WHERE v = '${how}'`), '1');
-      },
-    );
+    await t.test(`a member whose open segments and commit note are ${how} waits`, async (t) => {
+      await third.process.kill();
+      await cluster.members.leader(AbortSignal.timeout(60_000));
+      await sql(first, `INSERT INTO t VALUES ('${how}')`);
+      for (const node of [first, second]) await node.process.kill();
+      for (const name of readdirSync(first.directory)) {
+        if (/^(open-|committed)/.test(name)) lose(join(first.directory, name));
+      }
+      const { findings } = await inspectDataDirectory(first.directory);
+      t.match(findings.map(({ what }) => what).join(), /the end of the log is missing/);
+      const { server, ready } = launchServer(daemonCommand({ ...first, port: first.process.port }));
+      first.process = server;
+      await cluster.start(third);
+      await untilLogged(first, 'does not vote until a leader admits it');
+      await Promise.all([cluster.start(second), ready]);
+      await untilAdmitted(first);
+      t.equal(await sql(first, `SELECT count(*) FROM t WHERE v = '${how}'`), '1');
+    });
   }
 });
 
-t.test(
-  'a server that may hold the only copy exits, even if it has a checkpoint',
-  nightlyOnly,
-  async (t) => {
-    const directory = await temporaryDirectory(t);
-    const daemon = await startDaemon({ directory, flags: ['--memory', '2MiB'] });
-    t.teardown(() => daemon.kill());
-    await sql(daemon, 'CREATE TABLE t (v)');
-    for (let i = 0; i < 12; i++) await sql(daemon, 'INSERT INTO t VALUES (zeroblob(200000))');
-    await until(
-      async () => existsSync(join(directory, 'checkpoint')),
-      () => 'a checkpoint',
-    );
-    await daemon.stop();
-    const again = await startDaemon({ directory, port: daemon.port });
-    t.teardown(() => again.kill());
-    for (const value of ['FLIP-THIS', 'a', 'b'])
-      await sql(again, `INSERT INTO t VALUES ('${value}')`);
-    await again.kill();
-    const { path, bytes } = damageLog(directory, 'FLIP-THIS');
-    const { server, ready } = launchServer(daemonCommand({ directory, port: daemon.port }));
-    t.teardown(() => server.kill());
-    await t.rejects(ready);
-    await until(
-      async () => !server.running,
-      () => 'the process exits',
-    );
-    t.equal(await server.stop(), 1);
-    t.match(
-      server.log(),
-      /are damaged\. This directory may hold the only copy of the data, so keep it/,
-    );
-    t.ok(readFileSync(path).equals(bytes));
-  },
-);
+t.test('a server that may hold the only copy exits, even if it has a checkpoint', async (t) => {
+  const directory = await temporaryDirectory(t);
+  const daemon = await startDaemon({ directory, flags: ['--memory', '2MiB'] });
+  t.teardown(() => daemon.kill());
+  await sql(daemon, 'CREATE TABLE t (v)');
+  for (let i = 0; i < 12; i++) await sql(daemon, 'INSERT INTO t VALUES (zeroblob(200000))');
+  await until(
+    async () => existsSync(join(directory, 'checkpoint')),
+    () => 'a checkpoint',
+  );
+  await daemon.stop();
+  const again = await startDaemon({ directory, port: daemon.port });
+  t.teardown(() => again.kill());
+  for (const value of ['FLIP-THIS', 'a', 'b'])
+    await sql(again, `INSERT INTO t VALUES ('${value}')`);
+  await again.kill();
+  const { path, bytes } = damageLog(directory, 'FLIP-THIS');
+  const { server, ready } = launchServer(daemonCommand({ directory, port: daemon.port }));
+  t.teardown(() => server.kill());
+  await t.rejects(ready);
+  await until(
+    async () => !server.running,
+    () => 'the process exits',
+  );
+  t.equal(await server.stop(), 1);
+  t.match(
+    server.log(),
+    /are damaged\. This directory may hold the only copy of the data, so keep it/,
+  );
+  t.ok(readFileSync(path).equals(bytes));
+});

@@ -13,7 +13,7 @@ import { dqlited } from '../../support/command-line.ts';
 import { program, temporaryDirectory } from '../../support/daemon.ts';
 import { followAdvice } from '../../support/follow-advice.ts';
 import { Listed, untilThreeVoters } from '../../support/listed.ts';
-import { nightlyOnly, sampleOf } from '../../support/settings.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 
@@ -174,7 +174,7 @@ for (const [name, fork] of sampleOf('FORKS', Object.entries(forks), 1)) {
   });
 }
 
-t.test('a follower whose directory went back catches up by itself', nightlyOnly, async (t) => {
+t.test('a follower whose directory went back catches up by itself', async (t) => {
   const { servers, order } = await started(t);
   const [, b] = order;
   const address = servers.addresses[b] as string;

@@ -8,7 +8,7 @@ import { inspectDataDirectory } from '../../../src/admin/offline/inspection.ts';
 import { connect } from '../../../src/client/database.ts';
 import { Cluster } from '../../../src/wire/queries/cluster.ts';
 import { dqlited } from '../../support/command-line.ts';
-import { ciOnly, nightlyOnly } from '../../support/settings.ts';
+import { ciOnly } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { cNodeMissing, startCNode } from '../interop/c-node.ts';
@@ -81,7 +81,6 @@ t.test('after a recovery one server of three works alone, and new servers can jo
 
 t.test(
   'recovered members start from copies of one directory, and an old member cannot become leader',
-  nightlyOnly,
   async (t) => {
     const { cluster, nodes } = await stoppedCluster(t);
     const [first, second, third] = nodes;
@@ -111,27 +110,23 @@ t.test(
   },
 );
 
-t.test(
-  'a lost server that boots again does not keep clients from the recovered one',
-  nightlyOnly,
-  async (t) => {
-    const cluster = await TestCluster.of(t, 3);
-    const [first, second] = cluster.nodes;
-    const clients = await Promise.all(
-      [cluster.addresses, [second.address]].map((servers) => connect({ servers, database: 'app' })),
-    );
-    t.teardown(() => clients.map((client) => client.close()));
-    for (const client of clients) await client.exec('CREATE TABLE IF NOT EXISTS rows (v)');
-    await cluster.untilApplied();
-    await cluster.kill();
-    t.equal((await recover(first)).code, 0);
-    await cluster.start(second);
-    await cluster.start(first);
-    for (const client of clients)
-      await client.exec('INSERT INTO rows VALUES (1)', [], { timeoutMs: 30_000 });
-    t.equal(await countRows([first.address]), 3);
-  },
-);
+t.test('a lost server that boots again does not keep clients from the recovered one', async (t) => {
+  const cluster = await TestCluster.of(t, 3);
+  const [first, second] = cluster.nodes;
+  const clients = await Promise.all(
+    [cluster.addresses, [second.address]].map((servers) => connect({ servers, database: 'app' })),
+  );
+  t.teardown(() => clients.map((client) => client.close()));
+  for (const client of clients) await client.exec('CREATE TABLE IF NOT EXISTS rows (v)');
+  await cluster.untilApplied();
+  await cluster.kill();
+  t.equal((await recover(first)).code, 0);
+  await cluster.start(second);
+  await cluster.start(first);
+  for (const client of clients)
+    await client.exec('INSERT INTO rows VALUES (1)', [], { timeoutMs: 30_000 });
+  t.equal(await countRows([first.address]), 3);
+});
 
 t.test('a recovery refuses wrong members, and writes a changed address', async (t) => {
   const cluster = await TestCluster.of(t, 1);

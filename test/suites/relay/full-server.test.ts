@@ -7,7 +7,6 @@ import { dqlited } from '../../support/command-line.ts';
 import { daemonFor } from '../../support/daemon.ts';
 import { LibsqlStream } from '../../support/libsql.ts';
 import { lastingPort } from '../../support/server-process.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
@@ -94,23 +93,19 @@ t.test('a full cluster behind HAProxy refuses only new clients', needsHaproxy, a
   );
 });
 
-t.test(
-  'a follower that relays every session still relays admin requests',
-  nightlyOnly,
-  async (t) => {
-    const leader = await daemonFor(t, flags);
-    const joining = ['--id', '2', '--join', leader.address, '--client-address', '127.0.0.1:1'];
-    const { port } = await daemonFor(t, [...flags, ...joining]);
-    const sessions = await fill(port);
-    t.equal(sessions.length, limit);
-    const admin = await WireConnection.connect(port);
-    // Only the leader knows that it has no member 99.
-    admin.send(Buffer.concat([handshake, request.assign(99, 0)]));
-    t.match(String((await admin.receive()).bytes), 'Resource not found');
-    admin.destroy();
-    for (const session of sessions) session.close();
-  },
-);
+t.test('a follower that relays every session still relays admin requests', async (t) => {
+  const leader = await daemonFor(t, flags);
+  const joining = ['--id', '2', '--join', leader.address, '--client-address', '127.0.0.1:1'];
+  const { port } = await daemonFor(t, [...flags, ...joining]);
+  const sessions = await fill(port);
+  t.equal(sessions.length, limit);
+  const admin = await WireConnection.connect(port);
+  // Only the leader knows that it has no member 99.
+  admin.send(Buffer.concat([handshake, request.assign(99, 0)]));
+  t.match(String((await admin.receive()).bytes), 'Resource not found');
+  admin.destroy();
+  for (const session of sessions) session.close();
+});
 
 t.test('a server whose additional connections are in use too', async (t) => {
   const { address, port } = await daemonFor(t, flags);

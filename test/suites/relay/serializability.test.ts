@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { askControl } from '../../../src/observe/control.ts';
 import { lastingPort } from '../../support/server-process.ts';
-import { isNightly, numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
+import { numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { suspend } from '../../support/suspend.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
@@ -66,8 +66,6 @@ t.test(
         const counts = await Promise.all(cluster.nodes.map(relayedBy));
         interrupted += Math.max(...counts);
         await fault(cluster.nodes[counts.indexOf(Math.max(...counts))] as Node, round);
-        // The serializability suite kills leaders too, but no relays.
-        if (!isNightly) continue;
         await untilProgress();
         await fault(await cluster.leader(), round);
       }

@@ -16,7 +16,6 @@ import { auditOf } from '../../support/audit.ts';
 import { daemonCommand, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { replaceFile } from '../../support/replace-file.ts';
 import { lastingPort, launchServer } from '../../support/server-process.ts';
-import { nightlyOnly } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { suspend } from '../../support/suspend.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
@@ -85,30 +84,26 @@ t.test('a relayed session', async (t) => {
     }
   });
 
-  await t.test(
-    'passes on large requests, and holds back rows for a slow reader',
-    nightlyOnly,
-    async (t) => {
-      const [leader, relay] = await rolesOf(cluster);
-      const client = await open(t, relay);
-      t.same(await client.query('SELECT length(?)', [Buffer.alloc(20e6)]), [[20_000_000n]]);
-      const before = relay.process.residentBytes();
-      client.wire.socket.pause();
-      const rows =
-        'WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x FROM s LIMIT 100000) SELECT zeroblob(10000) FROM s';
-      client.wire.send(request.querySql(rows));
-      await until(
-        async () => (await sessionsOf(leader)).some(({ forMs = 0 }) => forMs > 3000),
-        () => 'the query is held up',
-      );
-      const grownBytes = relay.process.residentBytes() - before;
-      t.ok(grownBytes < 50e6, `the relay grew by ${grownBytes} bytes for a result of 1 GB`);
-      client.wire.send(request.interrupt());
-      client.wire.socket.resume();
-      while ((await client.next()).length > 8);
-      t.same(await client.query('SELECT 1'), [[1n]]);
-    },
-  );
+  await t.test('passes on large requests, and holds back rows for a slow reader', async (t) => {
+    const [leader, relay] = await rolesOf(cluster);
+    const client = await open(t, relay);
+    t.same(await client.query('SELECT length(?)', [Buffer.alloc(20e6)]), [[20_000_000n]]);
+    const before = relay.process.residentBytes();
+    client.wire.socket.pause();
+    const rows =
+      'WITH RECURSIVE s(x) AS (SELECT 1 UNION ALL SELECT x FROM s LIMIT 100000) SELECT zeroblob(10000) FROM s';
+    client.wire.send(request.querySql(rows));
+    await until(
+      async () => (await sessionsOf(leader)).some(({ forMs = 0 }) => forMs > 3000),
+      () => 'the query is held up',
+    );
+    const grownBytes = relay.process.residentBytes() - before;
+    t.ok(grownBytes < 50e6, `the relay grew by ${grownBytes} bytes for a result of 1 GB`);
+    client.wire.send(request.interrupt());
+    client.wire.socket.resume();
+    while ((await client.next()).length > 8);
+    t.same(await client.query('SELECT 1'), [[1n]]);
+  });
 
   await t.test('loses its transaction with the leader, and is not relayed twice', async (t) => {
     const [, relay, next] = await rolesOf(cluster);
@@ -149,20 +144,16 @@ t.test('a relayed session', async (t) => {
     t.same(await (await open(t, leader)).query('SELECT count(*) FROM t'), [[count]]);
   });
 
-  await t.test(
-    'is told that a request crossing a shutdown was not executed',
-    nightlyOnly,
-    async (t) => {
-      for (const role of ['relay', 'leader']) {
-        for (const node of cluster.nodes) if (!node.process.running) await cluster.start(node);
-        await cluster.untilApplied();
-        const server = (await rolesOf(cluster))[role === 'leader' ? 0 : 1];
-        const client = await open(t, server);
-        await client.exec('INSERT INTO t VALUES (4)');
-        await Promise.all([t.rejects(client.next(), { code: 10250 }, role), server.process.stop()]);
-      }
-    },
-  );
+  await t.test('is told that a request crossing a shutdown was not executed', async (t) => {
+    for (const role of ['relay', 'leader']) {
+      for (const node of cluster.nodes) if (!node.process.running) await cluster.start(node);
+      await cluster.untilApplied();
+      const server = (await rolesOf(cluster))[role === 'leader' ? 0 : 1];
+      const client = await open(t, server);
+      await client.exec('INSERT INTO t VALUES (4)');
+      await Promise.all([t.rejects(client.next(), { code: 10250 }, role), server.process.stop()]);
+    }
+  });
 });
 
 t.test("a relayed client has its own identity, and the leader's permissions for it", async (t) => {
@@ -230,7 +221,7 @@ t.test("a relayed client has its own identity, and the leader's permissions for 
   );
 });
 
-t.test('a clone relays nothing to its original', nightlyOnly, async (t) => {
+t.test('a clone relays nothing to its original', async (t) => {
   // By default, the clone would not even start.
   const movable = [...balanced, '--moves', 'auto'];
   const cluster = await TestCluster.of(t, 3, movable);
@@ -259,7 +250,7 @@ t.test('a clone relays nothing to its original', nightlyOnly, async (t) => {
 
 t.test(
   'the error says that the leader runs C dqlite',
-  { skip: nightlyOnly.skip || (cNodeMissing() ?? false) },
+  { skip: cNodeMissing() ?? false },
   async (t) => {
     const leader = await startCNode({ directory: await temporaryDirectory(t) });
     t.teardown(() => leader.kill());

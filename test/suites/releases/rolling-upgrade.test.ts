@@ -8,7 +8,7 @@ import { dqlited } from '../../support/command-line.ts';
 import { dumpHash } from '../../support/dump-hash.ts';
 import { Load } from '../../support/load.ts';
 import { lastRelease } from '../../support/releases.ts';
-import { ciOnly, nightlyOnly, numberSetting } from '../../support/settings.ts';
+import { ciOnly, numberSetting } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -57,7 +57,7 @@ t.test(
     const [first] = cluster.nodes;
     t.match((await untilSafe(first)).reason, `all servers run ${packageVersion()}`);
 
-    await t.test('a server can go back', nightlyOnly, async (t) => {
+    await t.test('a server can go back', async (t) => {
       const leader = await cluster.leader();
       await restart(t, leader, older);
       const metered = await meteredStatements(cluster);

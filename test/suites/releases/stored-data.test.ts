@@ -11,7 +11,7 @@ import { dqlited } from '../../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { isFree } from '../../support/ports.ts';
 import { releases } from '../../support/releases.ts';
-import { nightlyOnly, sampleOf } from '../../support/settings.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { steadyProgram } from '../../support/steady-clock.ts';
 import { until } from '../../support/until.ts';
 
@@ -38,7 +38,7 @@ for (const { commit, directory, file } of sampleOf('STORED_FIXTURES', ordered, t
   t.test(`${file} of ${commit} opens whole`, (t) => opensWhole(t, join(directory, file)));
 }
 
-t.test('this version can record fixtures that open whole', nightlyOnly, async (t) => {
+t.test('this version can record fixtures that open whole', async (t) => {
   const directory = await temporaryDirectory(t);
   await recordStoredData(steadyProgram, directory, ['data-checkpoint', 'archive-encrypted']);
   t.equal(readdirSync(directory).length, 2);

@@ -3,7 +3,7 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import t from 'tap';
 import type { RequestMessage } from '../../../src/client/index.ts';
-import { nightlyOnly, numberSetting, testSeed } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { runSeed } from './run-seed.ts';
 
 /** The number of clusters to simulate. */
@@ -30,7 +30,7 @@ t.test('no write stays in doubt, and none is executed twice, whatever happens', 
   t.comment(`told: ${writes} writes, ${doubts} of them were in doubt`);
 });
 
-t.test('two runs of one seed are equal', nightlyOnly, async (t) => {
+t.test('two runs of one seed are equal', async (t) => {
   const [first, second] = [await runSeed(3, 1e6, 'once'), await runSeed(3, 1e6, 'once')];
   t.strictSame(first.lines, second.lines);
 });

@@ -8,7 +8,7 @@ import t from 'tap';
 import { dataFingerprintStep } from '../../../../src/protocol/report.ts';
 import { dqlited } from '../../../support/command-line.ts';
 import { sqlite } from '../../../support/native-sqlite.ts';
-import { nightlyOnly, numberSetting, sampleOf } from '../../../support/settings.ts';
+import { numberSetting, sampleOf } from '../../../support/settings.ts';
 import { until } from '../../../support/until.ts';
 import { ask } from '../../../support/web-client.ts';
 import { fillAndCompact, filledOnce, flip, named, sql } from './single-server.ts';
@@ -107,7 +107,7 @@ for (const [page, text] of sampleOf('LOST_PAGES', Object.entries(pages), 1)) {
   });
 }
 
-await t.test('an import replaces a database whose first page is lost', nightlyOnly, async (t) => {
+await t.test('an import replaces a database whose first page is lost', async (t) => {
   const { command, port, root, server, start } = await afterLoss(t, pages['the first page']);
   const file = join(root, 'new.db');
   sqlite(file, "CREATE TABLE lines (text); INSERT INTO lines VALUES ('abc')");

@@ -8,7 +8,7 @@ import { dqlited } from '../../../support/command-line.ts';
 import { startDaemon } from '../../../support/daemon.ts';
 import { sqlite } from '../../../support/native-sqlite.ts';
 import { lastingPort } from '../../../support/ports.ts';
-import { isInThisPart, nightlyOnly, numberSetting, testSeed } from '../../../support/settings.ts';
+import { isInThisPart, numberSetting, testSeed } from '../../../support/settings.ts';
 import { until } from '../../../support/until.ts';
 import { busyFlags, copyFiles, modifiedAt, Writer } from './copying.ts';
 import { Tally } from './damages.ts';
@@ -20,11 +20,11 @@ import { conditionsOf, named, sql } from './single-server.ts';
  * once the server has stopped. The result also has the files that were renamed or deleted in between.
  */
 
-const moves = numberSetting('MOVES', 200);
+const moves = numberSetting('MOVES', { short: 2, full: 2, nightly: 200 });
 const seed = testSeed;
 let random = seededRandom(seed);
 /** One run of a server yields several copies, whose first passes are at different times. */
-const copiesPerRun = numberSetting('MOVES_PER_RUN', 10);
+const copiesPerRun = numberSetting('MOVES_PER_RUN', { short: 2, full: 2, nightly: 10 });
 const scratch = scratchDirectory();
 const timeout = 4 * 3_600_000;
 t.setTimeout(timeout);
@@ -148,7 +148,7 @@ t.test("the first pass's open segment is not replayed", { timeout }, async (t) =
   t.same(await server.move(t, { between: () => server.writer.commit(20) }), [true]);
 });
 
-t.test('a move across snapshots keeps every row', { ...nightlyOnly, timeout }, async (t) => {
+t.test('a move across snapshots keeps every row', { timeout }, async (t) => {
   const tally = new Tally();
   for (let run = 0; run * copiesPerRun < moves && t.passing(); run++) {
     if (!isInThisPart(run)) continue;

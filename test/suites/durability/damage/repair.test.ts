@@ -28,7 +28,6 @@ import {
 import { followAdvice } from '../../../support/follow-advice.ts';
 import { sqlite } from '../../../support/native-sqlite.ts';
 import { launchServer } from '../../../support/server-process.ts';
-import { nightlyOnly } from '../../../support/settings.ts';
 import { TestCluster } from '../../../support/test-cluster.ts';
 import { until } from '../../../support/until.ts';
 import { imageOf } from './prepared.ts';
@@ -148,7 +147,6 @@ await t.test(
 
 await t.test(
   'the lost end of the log comes from the archive, or is reported until accepted',
-  nightlyOnly,
   async (t) => {
     const { directory, port, root, start } = await single(t, []);
     const archive = ['--backup-to', join(root, 'archive'), '--backup-interval', '100ms'];
@@ -215,7 +213,7 @@ await t.test(
   },
 );
 
-await t.test('the doctor knows when a start would use the archive', nightlyOnly, async (t) => {
+await t.test('the doctor knows when a start would use the archive', async (t) => {
   const { directory, port, root, start } = await single(t, []);
   const archive = ['--backup-to', join(root, 'archive'), '--backup-interval', '100ms'];
   const server = await start(archive);
@@ -276,7 +274,6 @@ await t.test(
 
 await t.test(
   'a follower that meets a delta for a damaged page repairs itself without exiting',
-  nightlyOnly,
   async (t) => {
     const cluster = await TestCluster.of(t, 3, [
       '--memory',
@@ -316,39 +313,31 @@ await t.test(
   },
 );
 
-await t.test(
-  'a damaged address or ID in info.yaml is refused by doctor and start',
-  nightlyOnly,
-  async (t) => {
-    const { directory, port, start } = await single(t, []);
-    await (await start()).stop();
-    const info = join(directory, 'info.yaml');
-    const intact = readFileSync(info, 'utf8');
-    writeFileSync(info, intact.replace('127.0.0.1', '127.0.0.3'));
-    t.match(
-      (await dqlited(['doctor', directory])).out,
-      /has the address 127.0.0.3:\d+, but its log/,
-    );
-    await t.rejects(start(), /whether info.yaml is damaged.* --salvage OUT/);
+await t.test('a damaged address or ID in info.yaml is refused by doctor and start', async (t) => {
+  const { directory, port, start } = await single(t, []);
+  await (await start()).stop();
+  const info = join(directory, 'info.yaml');
+  const intact = readFileSync(info, 'utf8');
+  writeFileSync(info, intact.replace('127.0.0.1', '127.0.0.3'));
+  t.match((await dqlited(['doctor', directory])).out, /has the address 127.0.0.3:\d+, but its log/);
+  await t.rejects(start(), /whether info.yaml is damaged.* --salvage OUT/);
 
-    writeFileSync(info, intact.replace('ID: 1', 'ID: 3'));
-    const doctor = await dqlited(['doctor', directory]);
-    t.match(doctor, { code: 1, out: /correct its ID to 1/ });
-    t.notMatch(doctor.err, /other members/);
-    const command = daemonCommand({ directory, port });
-    const at = command.args.indexOf('--id');
-    const { ready, server } = launchServer({
-      ...command,
-      args: command.args.toSpliced(at, at < 0 ? 0 : 2),
-    });
-    t.teardown(() => server.kill());
-    await t.rejects(ready, /correct its ID to 1.* --salvage OUT/);
-  },
-);
+  writeFileSync(info, intact.replace('ID: 1', 'ID: 3'));
+  const doctor = await dqlited(['doctor', directory]);
+  t.match(doctor, { code: 1, out: /correct its ID to 1/ });
+  t.notMatch(doctor.err, /other members/);
+  const command = daemonCommand({ directory, port });
+  const at = command.args.indexOf('--id');
+  const { ready, server } = launchServer({
+    ...command,
+    args: command.args.toSpliced(at, at < 0 ? 0 : 2),
+  });
+  t.teardown(() => server.kill());
+  await t.rejects(ready, /correct its ID to 1.* --salvage OUT/);
+});
 
 await t.test(
   'a wrong digit in the notes is no loss, and one copy reveals a real one',
-  nightlyOnly,
   async (t) => {
     const { directory, port, start } = await single(t, []);
     const writeAndKill = async (server) => {
@@ -387,7 +376,6 @@ await t.test(
 
 await t.test(
   'what every member has lost comes from the archive with recover, or is reported',
-  nightlyOnly,
   async (t) => {
     const archive = join(await temporaryDirectory(t), 'archive');
     const cluster = await TestCluster.of(t, 3, [
@@ -443,7 +431,6 @@ await t.test(
 
 await t.test(
   'recover finds the archive through the data directory or the environment',
-  nightlyOnly,
   async (t) => {
     const archive = join(await temporaryDirectory(t), 'archive');
     const flags = ['--backup-to', archive, '--backup-interval', '100ms'];
@@ -497,28 +484,24 @@ await t.test(
   },
 );
 
-await t.test(
-  'a repair whose restart is refused tries again instead of exiting',
-  nightlyOnly,
-  async (t) => {
-    const { directory, port, start } = await compacted(t);
-    const server = await start();
-    const count = () => sql(port, 'logs', 'SELECT count(text) FROM lines').catch(() => undefined);
-    t.equal(await count(), '3000');
-    const info = join(directory, 'info.yaml');
-    const intact = readFileSync(info);
-    writeFileSync(info, '{');
-    flip(join(directory, 'checkpoint'), 'line ');
-    await until(
-      async () => (await count()) === undefined && /--salvage OUT/.test(server.log()),
-      () => `the restart is refused: ${server.log()}`,
-    );
-    writeFileSync(info, intact);
-    await until(
-      async () => !server.running || (await count()) === '3000',
-      () => `the server is back: ${server.log()}`,
-    );
-    t.ok(server.running);
-    t.same(stacksIn(server), []);
-  },
-);
+await t.test('a repair whose restart is refused tries again instead of exiting', async (t) => {
+  const { directory, port, start } = await compacted(t);
+  const server = await start();
+  const count = () => sql(port, 'logs', 'SELECT count(text) FROM lines').catch(() => undefined);
+  t.equal(await count(), '3000');
+  const info = join(directory, 'info.yaml');
+  const intact = readFileSync(info);
+  writeFileSync(info, '{');
+  flip(join(directory, 'checkpoint'), 'line ');
+  await until(
+    async () => (await count()) === undefined && /--salvage OUT/.test(server.log()),
+    () => `the restart is refused: ${server.log()}`,
+  );
+  writeFileSync(info, intact);
+  await until(
+    async () => !server.running || (await count()) === '3000',
+    () => `the server is back: ${server.log()}`,
+  );
+  t.ok(server.running);
+  t.same(stacksIn(server), []);
+});
