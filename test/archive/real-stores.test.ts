@@ -11,7 +11,7 @@ import t from 'tap';
 import { openLocation } from '../../src/archive/format/archive-location.ts';
 import { S3Requests } from '../../src/archive/store/s3-requests.ts';
 import { program, temporaryDirectory } from '../support/daemon.ts';
-import { ciOnly, sampleOf, textSetting } from '../support/settings.ts';
+import { ciOnly, textSetting } from '../support/settings.ts';
 import { MockBucket, mockEnvironment, serve } from './mock-bucket.ts';
 
 t.setTimeout(300_000);
@@ -311,12 +311,12 @@ t.test('a profile gives its credentials, or fails: no other source takes its pla
     });
     return { ...ended, signers: signers(bucket).join() };
   };
-  for (const name of sampleOf('WORKING_PROFILES', ['role', 'process', 'sso', 'container'], 1)) {
+  for (const name of ['role', 'process', 'sso', 'container']) {
     t.has(await run({ AWS_PROFILE: name }), { code: 0, err: '', signers: name }, name);
   }
   t.has(await run({ CREDENTIALS_DIRECTORY: home }), { code: 0, signers: 'systemd' });
   const unusable = ['failing', 'forbidden', 'loggedOut', 'missing'];
-  for (const name of sampleOf('FAILING_PROFILES', unusable, 2)) {
+  for (const name of unusable) {
     const { code, err, signers } = await run({ AWS_PROFILE: name });
     t.strictSame({ code, signers }, { code: 1, signers: '' }, name);
     t.match(err, `profile ${name}`);

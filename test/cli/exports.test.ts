@@ -6,7 +6,6 @@ import t from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { sqlite } from '../support/native-sqlite.ts';
-import { sampleOf } from '../support/settings.ts';
 import { sharedDaemon } from '../support/shared-servers.ts';
 import { sqlCommand } from './sql-command.ts';
 
@@ -95,7 +94,7 @@ t.test(
 );
 
 t.test('a file of libSQL imports with its vector index', async (t) => {
-  for (const setting of sampleOf('LIBSQL_FILES', ['page_size=1024', 'journal_mode=WAL'], 1)) {
+  for (const setting of ['page_size=1024', 'journal_mode=WAL']) {
     const path = join(directory, setting);
     // Mimic libSQL's layout: the index itself is empty, because its graph is stored in shadow
     // tables.

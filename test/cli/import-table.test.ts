@@ -19,7 +19,7 @@ import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { mutated } from '../support/mutations.ts';
 import { sqlite } from '../support/native-sqlite.ts';
 import { savedForms } from '../support/saved-files.ts';
-import { numberSetting, sampleOf, testSeed } from '../support/settings.ts';
+import { numberSetting, testSeed } from '../support/settings.ts';
 import { sharedDaemon } from '../support/shared-servers.ts';
 
 t.setTimeout(300_000);
@@ -120,7 +120,7 @@ t.test('files as spreadsheets and editors save them give the rows of the clean f
     ...savedForms(clean),
     'thousands in quotes': clean.replace('1234.5', '"1,234.50"'),
   };
-  for (const [name, content] of sampleOf('SAVED_FORMS', Object.entries(forms), 6))
+  for (const [name, content] of Object.entries(forms))
     t.equal((await load(content)).rows, cleanRows, name);
 });
 
@@ -219,7 +219,7 @@ t.test('an ambiguous file asks for a flag, and flags overrule what is detected',
     ['{"data":[{"a":1}]}', /rows may be in "data"/, ['--format', 'JSONL'], `'[{"a":1}]'`],
     ['a,b\nc,d\ne,f,g\nh,i,j\nk,l,m\n', /line 3/, ['--skip', '2'], "'h','i','j'\n'k','l','m'"],
   ] as const;
-  for (const [content, question, flags, rows] of sampleOf('AMBIGUOUS_FILES', cases, 2)) {
+  for (const [content, question, flags, rows] of cases) {
     t.match(await load(content), { err: question, rows: 'no database' });
     t.equal((await load(content, [...flags])).rows.replace(/.*\n/, ''), rows);
   }
@@ -324,7 +324,7 @@ t.test('a bad row is named by its line, and nothing is loaded', async (t) => {
   ] as const;
   const schema = `CREATE TABLE t(id INTEGER UNIQUE, v); INSERT INTO t VALUES (NULL, 'old');
     CREATE TRIGGER r BEFORE INSERT ON t WHEN new.v = 'never' BEGIN SELECT RAISE(ROLLBACK, 'not this one'); END`;
-  for (const [content, cause] of sampleOf('BAD_ROWS', bad, 3)) {
+  for (const [content, cause] of bad) {
     const { code, err, rows } = await load(content, [], schema);
     t.match(err, `line ${count + 7}: ${cause}`);
     t.strictSame([code, rows], [1, "'id','v'\nNULL,'old'"]);

@@ -16,7 +16,7 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { contentOfFile, crashAfter, sqlite } from '../support/native-sqlite.ts';
-import { isNightly, sampleOf } from '../support/settings.ts';
+import { isNightly } from '../support/settings.ts';
 import { sharedDaemon } from '../support/shared-servers.ts';
 import { until } from '../support/until.ts';
 
@@ -80,7 +80,7 @@ t.test('a file becomes a database, whatever its form', async (t) => {
     smallWithLog: ['PRAGMA page_size=1024', 'PRAGMA journal_mode=WAL'],
     keptJournal: ['PRAGMA journal_mode=PERSIST'],
   };
-  for (const [name, first] of sampleOf('FILE_FORMS', Object.entries(forms), 2)) {
+  for (const [name, first] of Object.entries(forms)) {
     const path = make(name, ...first);
     const { code, err } = await load(name, path);
     t.equal(code, 0, err);
@@ -117,7 +117,7 @@ t.test(
       journal: "BEGIN; UPDATE t SET v = 'lost' || v; DELETE FROM gaps",
     };
     for (const [ending, statements] of Object.entries(endings)) {
-      for (const pageSize of sampleOf('PAGE_SIZES', [1024, 4096], 1)) {
+      for (const pageSize of [1024, 4096]) {
         const name = `died-${ending}-${pageSize}`;
         const path = make(`volume/${name}`, `PRAGMA page_size=${pageSize}`);
         crashAfter(path, statements);
@@ -151,7 +151,7 @@ t.test('a file that is cut off or damaged replaces nothing', async (t) => {
     ],
     empty: [Buffer.alloc(0), /it is empty/],
   } as const;
-  for (const [name, [bytes, cause]] of sampleOf('DAMAGES', Object.entries(damaged), 2)) {
+  for (const [name, [bytes, cause]] of Object.entries(damaged)) {
     writeFileSync(file('bad'), bytes);
     const { code, err } = await load('good', file('bad'), '--force');
     t.not(code, 0, name);
@@ -360,7 +360,7 @@ t.test(
         "CREATE TABLE f(x COLLATE uint UNIQUE); INSERT INTO f VALUES ('a10'), ('a9')",
     };
     const [module, ...others] = Object.entries(schemas);
-    for (const [needed, schema] of [module, ...sampleOf('MISSING_FEATURES', others, 1)]) {
+    for (const [needed, schema] of [module, ...others]) {
       const path = file(needed);
       sqlite(path, 'CREATE TABLE kept AS SELECT 7 AS x', schema);
       const named = new RegExp(`needs the ${needed} \\(for f\\)`);

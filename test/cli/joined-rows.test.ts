@@ -142,7 +142,7 @@ t.test('the sqlite3 shell stores the same values, and stops at the same line', a
   const names = ['untyped', 'strict', 'autoincrement', 'ignoring', 'replacing', 'child'];
   for (let seed = testSeed; seed < testSeed + rounds; seed++) {
     const random = seededRandom(seed);
-    for (const name of sampleOf('SHELL_SCHEMAS', names, 2)) {
+    for (const name of names) {
       const script = generateScript(random, schemas[name], {
         hasError: seed % 2 > 0,
         isPortable: true,

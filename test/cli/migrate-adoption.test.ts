@@ -7,7 +7,6 @@ import { connectCluster } from '../../src/client/index.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { type Files, journalOf, prismaLock, writeFolder } from '../support/migration-folders.ts';
-import { sampleOf } from '../support/settings.ts';
 
 t.setTimeout(120_000);
 
@@ -156,11 +155,7 @@ t.test('any other history needs a baseline', async (t) => {
     [dbmate, 'CREATE TABLE schema_migrations (file);', /no record of migrations: /],
     [dbmate, "CREATE VIEW schema_migrations AS SELECT '01' version;", /no record of migrations: /],
   ];
-  for (const [at, [files, history, err]] of sampleOf(
-    'UNCLEAR_HISTORIES',
-    [...histories.entries()],
-    3,
-  )) {
+  for (const [at, [files, history, err]] of histories.entries()) {
     const name = `unclear-${at}`;
     await cluster.database(name).exec(`${history} CREATE TABLE t (a)`);
     t.match(await migrate(name, files), { code: 1, err }, history);

@@ -14,7 +14,7 @@ import t from 'tap';
 import { connectCluster } from '../../src/client/index.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, startDaemon, temporaryDirectory } from '../support/daemon.ts';
-import { numberSetting, sampleOf } from '../support/settings.ts';
+import { numberSetting } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 
 t.setTimeout(300_000);
@@ -205,7 +205,7 @@ shop-10   1.sql (baseline)  2        2.sql
     t.strictSame(await recordOf(name), ['1.sql', '2.sql', '3.sql']);
 });
 
-for (const setting of sampleOf('KEY_SETTINGS', ['auto', 'on', 'off'], 1)) {
+for (const setting of ['auto', 'on', 'off']) {
   t.test(`rebuilds keep their child rows with foreign-keys ${setting}`, async (t) => {
     const create = async (name: string): Promise<void> => {
       await command('database', 'create', name);
@@ -300,11 +300,7 @@ t.test('foreign keys are off for a drop alone, and follow the pragmas of the fil
     [`PRAGMA foreign_keys=OFF; ${reseed} PRAGMA foreign_keys=ON; ${long} ${rebuilding} DELETE FROM users WHERE id = 1`]:
       ['y'],
   };
-  for (const [at, [sql, expected]] of sampleOf(
-    'KEY_SWITCHES',
-    [...Object.entries(owners).entries()],
-    5,
-  )) {
+  for (const [at, [sql, expected]] of Object.entries(owners).entries()) {
     const name = `switches-${at}`;
     await migrate(name, { '1.sql': schema });
     for (const flags of [['--rehearse'], []])
@@ -343,7 +339,7 @@ t.test('a file that would lose or orphan child rows unnoticed fails', async (t) 
       /rows of posts refer to the table old, which is gone.* renamed .* foreign-keys to off/,
     ],
   ];
-  for (const [text, err] of sampleOf('ORPHANING_FILES', mistakes, 3)) {
+  for (const [text, err] of mistakes) {
     t.match(await migrate('orphans', { '1.sql': family, '2.sql': text }), { code: 1, err });
     t.strictSame(await values('orphans', 'SELECT count(*) FROM posts, users'), [4]);
   }

@@ -8,7 +8,6 @@ import { connectCluster } from '../../src/client/index.ts';
 import { dqlited } from '../support/command-line.ts';
 import { program } from '../support/daemon.ts';
 import { atGate, gate } from '../support/gate.ts';
-import { sampleOf } from '../support/settings.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
 import { frame, handshake, request, uint64, WireConnection } from '../support/wire.ts';
@@ -186,7 +185,7 @@ t.test('a rehearsal fails exactly where the real run does', async (t) => {
     ],
     ['SELECT "word"', /^3.sql, line 1: no such column/, ['double-quoted-strings', 'off']],
   ];
-  for (const [i, [sql, error, setting]] of sampleOf('FAILURES', [...cases.entries()], 3)) {
+  for (const [i, [sql, error, setting]] of cases.entries()) {
     const name = `fails-${i}`;
     const args = await prepare(name, shop, 'CREATE TABLE second (x)', sql);
     if (setting !== undefined) await command('database', 'set', name, ...setting);

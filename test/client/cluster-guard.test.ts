@@ -12,7 +12,6 @@ import { lookupError } from '../../src/wire/dialing/system-lookup.ts';
 import { dqlited } from '../support/command-line.ts';
 import { daemonFor, temporaryDirectory } from '../support/daemon.ts';
 import { freePort, lastingPort } from '../support/ports.ts';
-import { sampleOf } from '../support/settings.ts';
 import { Switchboard } from '../support/switchboard.ts';
 import { until } from '../support/until.ts';
 import { ScriptedServer } from './scripted-server.ts';
@@ -102,7 +101,7 @@ t.test('an address that changes hands during its lookup does not define the clus
   t.equal(await reached(await opening), 'ours');
 });
 
-for (const failure of sampleOf('GUARD_LOOKUP_FAILURES', ['ENOTFOUND', 'EAI_AGAIN'], 1)) {
+for (const failure of ['ENOTFOUND', 'EAI_AGAIN']) {
   t.test(`after ${failure}, the last address serves until another cluster has it`, async (t) => {
     const name = nameFor(ip1);
     const database = await open(t, [name], { readFrom: 'all' });

@@ -2,7 +2,6 @@
 
 import t from 'tap';
 import { SessionBug } from '../../src/base/assert.ts';
-import { sampleOf } from '../support/settings.ts';
 import { request } from '../support/wire.ts';
 import { hurry } from './disturbances.ts';
 import { Harness, show } from './harness.ts';
@@ -109,7 +108,7 @@ const aborts = {
   },
 };
 
-const ends = sampleOf('ABORT_ENDINGS', ['COMMIT', 'ROLLBACK', 'BEGIN; COMMIT'], 1);
+const ends = ['COMMIT', 'ROLLBACK', 'BEGIN; COMMIT'];
 
 for (const [name, { begin = 'BEGIN', error, options, run }] of Object.entries(aborts)) {
   t.test(`statements fail until the client ends its transaction, when ${name}`, async (t) => {

@@ -4,7 +4,6 @@ import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import t, { type Test } from 'tap';
-import { sampleOf } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { launcherFor } from './launcher.ts';
 
@@ -77,7 +76,7 @@ t.test('a new database is reported, with a way to initialize it', (t) =>
 
 t.test('a copy is reported even if it comes first, and the program exits at once', async (t) => {
   const copies = ['cp app.db backup.db', 'tar -cf backup.tar app.db', 'gzip -kf app.db'];
-  for (const copy of sampleOf('COPYING_TOOLS', copies, 1)) {
+  for (const copy of copies) {
     const { err } = await run(['sh', '-c', `${copy}; sqlite3 app.db 'SELECT 1'`]);
     t.match(err, /^dqlited: app\.db has been read as an ordinary file.*\n$/, copy);
   }

@@ -8,7 +8,6 @@ import t, { type Test } from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { program, startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { lastingPort } from '../support/ports.ts';
-import { sampleOf } from '../support/settings.ts';
 
 const base = await temporaryDirectory(t);
 const [port, otherPort] = [await lastingPort(), await lastingPort()];
@@ -93,7 +92,7 @@ const unusable: Record<string, [flags: string[], reason: RegExp]> = {
   'a taken --http port': [['--http', address], /another process is listening/],
   'a witness without a cluster': [['--witness'], /cannot form a cluster/],
 };
-for (const [name, [flags, reason]] of sampleOf('DRY_RUN_REFUSALS', Object.entries(unusable), 2)) {
+for (const [name, [flags, reason]] of Object.entries(unusable)) {
   refuses(t, name, join(base, name), ['--address', other, ...flags], reason);
 }
 

@@ -6,7 +6,6 @@ import { parseFileName } from '../../src/storage/directory/file-names.ts';
 import { DiskFullError } from '../../src/storage/errors.ts';
 import { inspectDirectory } from '../../src/storage/recovery/inspect.ts';
 import { scrubDirectory } from '../../src/storage/scrub/scrub-directory.ts';
-import { sampleOf } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import type { MemoryDisk } from './memory-disk.ts';
 import { checkpoint, directory, Server, serverAfter, text } from './quick-server.ts';
@@ -59,7 +58,7 @@ t.test('beside a checkpoint, one snapshot and its log suffice to replace it', as
   t.equal(await contentAfterStart(disk), content);
 });
 
-for (const [name, damage] of sampleOf('LOST_SNAPSHOT_DAMAGES', Object.entries(damages), 2)) {
+for (const [name, damage] of Object.entries(damages)) {
   t.test(`the checkpoint replaces the only snapshot: ${name}`, async (t) => {
     const { content, disk, snapshot } = await stopped();
     await damage(disk, snapshot);

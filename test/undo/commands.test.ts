@@ -15,7 +15,6 @@ import { dqlited } from '../support/command-line.ts';
 import { daemonFor, program, temporaryDirectory } from '../support/daemon.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { contentOfFile, sqlite } from '../support/native-sqlite.ts';
-import { sampleOf } from '../support/settings.ts';
 import { until } from '../support/until.ts';
 import { siteFor } from './site.ts';
 
@@ -274,7 +273,7 @@ t.test(
       'INSERT INTO temp.dqlited_dump',
       'INSERT INTO temp.dqlited_undo_changes',
     ];
-    for (const start of sampleOf('BROKEN_STATEMENTS', starts, 2)) {
+    for (const start of starts) {
       t.match(
         await shell('SELECT 1', script.replace(`\n${start}`, `\nBROKEN ${start}`)),
         refused,
@@ -317,7 +316,7 @@ t.test('a row with a declared key gets a new hidden rowid if its own is in use',
     nullKey: `${table}; INSERT INTO t VALUES (NULL, 1)`,
     keyless: `CREATE TABLE t (id, v); ${rows}`,
   };
-  for (const [name, setup] of sampleOf('ROWID_USES', Object.entries(setups), 1)) {
+  for (const [name, setup] of Object.entries(setups)) {
     const deletion = await mistaken(name, setup, 'DELETE FROM t');
     await sql(name, "INSERT INTO t VALUES ('new', 0)");
     const refusal = { code: 1, err: /rowid = 1\): its id has been reused/ };
@@ -524,11 +523,7 @@ t.test('what cannot be reversed exactly is refused by name', async (t) => {
       /r, a virtual table other/,
     ],
   ];
-  for (const [at, [setup, mistake, later, reason]] of sampleOf(
-    'REFUSALS',
-    [...cases.entries()],
-    2,
-  )) {
+  for (const [at, [setup, mistake, later, reason]] of cases.entries()) {
     const name = `refused${at}`;
     const id = await mistaken(name, setup, mistake);
     await sql(name, later || 'SELECT 1');

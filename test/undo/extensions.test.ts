@@ -4,7 +4,6 @@
 import { join } from 'node:path';
 import t from 'tap';
 import { noFullEngine } from '../support/engines.ts';
-import { sampleOf } from '../support/settings.ts';
 import { siteFor } from './site.ts';
 
 t.setTimeout(600_000);
@@ -111,7 +110,7 @@ t.test('an FTS4 index of a table is the cause of a refusal', full, async (t) => 
     ['created', 'SELECT 1', filled],
     ['triggered', 'SELECT 1', `${filled}; ${triggers}`],
   ];
-  for (const [name, earlier, later] of sampleOf('FTS4_HISTORIES', histories, 1)) {
+  for (const [name, earlier, later] of histories) {
     const id = await mistaken(name, `${posts}; ${earlier}`, mistake);
     await sql(name, later);
     const err = /because the full-text index search .*--no-strict.*--table posts --copy-to/s;

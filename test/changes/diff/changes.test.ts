@@ -6,7 +6,7 @@ import t from 'tap';
 import { seededRandom } from '../../../src/base/random.ts';
 import { ChangeFinder } from '../../../src/changes/diff/change-finder.ts';
 import { DamagedDatabaseError } from '../../../src/changes/diff/pages.ts';
-import { numberSetting, sampleOf } from '../../support/settings.ts';
+import { numberSetting } from '../../support/settings.ts';
 import { changesOf } from './copy.ts';
 import { follow, newDatabase, schemaQueries } from './native.ts';
 import { asPages, readTable } from './read-at-once.ts';
@@ -284,8 +284,7 @@ t.test('rows from before ADD COLUMN have the default that SELECT gives', (t) => 
       `(-(-(${n})))`,
       ...casts.map((to) => `(CAST(${n} AS ${to}))`),
     ]);
-  // Each ALTER TABLE parses all earlier columns again.
-  const types = sampleOf('COLUMN_TYPES', ['TEXT', 'INT', 'REAL', 'DATE', ''], 2);
+  const types = ['TEXT', 'INT', 'REAL', 'DATE', ''];
   const columns = types.flatMap((type) =>
     [...defaults.split('|'), ...nested].map((value) => `${type} DEFAULT ${value.trim()}`),
   );

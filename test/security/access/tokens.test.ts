@@ -14,7 +14,6 @@ import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { execute, statement } from '../../support/libsql.ts';
 import { replaceFile } from '../../support/replace-file.ts';
-import { sampleOf } from '../../support/settings.ts';
 import { inSeconds, TokenSigner, unsignedToken } from '../../support/tokens.ts';
 import { until } from '../../support/until.ts';
 import { ask, HranaSocket } from '../../support/web-client.ts';
@@ -83,7 +82,7 @@ t.test('every route answers each kind of token as it should', async (t) => {
   const isOpen =
     /^\/(livez|readyz|metrics)$|\/(health|version|info|export\/1|sync\/.*|ReplicationLog\/:call)$|admission/;
   let written = 0;
-  for (const server of sampleOf('ROUTE_SERVERS', [follower, leader], 1)) {
+  for (const server of [follower, leader]) {
     for (const { method, path, needs } of allRoutes()) {
       const url = `http://${server.address}${path.replace(/:database|:name(?=\/file)/, 'app').replace(/:\w+/g, '2')}`;
       const headers = { 'x-namespace': 'default' };
@@ -356,7 +355,7 @@ t.test('with TLS, tokens work beside passwords and certificates', async (t) => {
   const file = join(directory, 'access.yaml');
   const password = hashPassword('let me see', { cost: 5, blockSize: 8, parallelism: 1 });
   replaceFile(file, `ops: admin\nnobody: admin\nshop: { app: write, password: "${password}" }`);
-  for (const more of sampleOf('ACCESS_FLAGS', [['--access', file], []], 1)) {
+  for (const more of [['--access', file], []]) {
     const { address } = await daemonFor(t, [
       ...server.flags,
       ...signer.flagsWith(join(directory, 'tls.pub')),

@@ -12,7 +12,7 @@ import { explain } from '../../../src/statistics/explain/explain.ts';
 import { type Explanation, planLines } from '../../../src/statistics/explain/explanation.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
-import { isNightly, sampleOf } from '../../support/settings.ts';
+import { isNightly } from '../../support/settings.ts';
 import { needyStatements, servedStatements, shopRows, shopSchema } from './shop.ts';
 
 t.setTimeout(600_000);
@@ -186,7 +186,7 @@ t.test('a search through a weak index gets an index that saves the work', async 
     ['id INTEGER PRIMARY KEY', ''],
     ['id PRIMARY KEY', 'WITHOUT ROWID'],
   ];
-  for (const [key, suffix] of sampleOf('WEAK_INDEX_KEYS', keys, 1)) {
+  for (const [key, suffix] of keys) {
     for (const [column, filter] of [
       ['deleted_at', 'deleted_at IS NULL'],
       ['active', 'active = 1'],

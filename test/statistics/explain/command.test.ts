@@ -12,7 +12,6 @@ import { explain } from '../../../src/statistics/explain/explain.ts';
 import { dialWithLogin } from '../../../src/wire/socket.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, program, temporaryDirectory } from '../../support/daemon.ts';
-import { sampleOf } from '../../support/settings.ts';
 import { TokenSigner } from '../../support/tokens.ts';
 import { ask } from '../../support/web-client.ts';
 import { needyStatements, shopRows, shopSchema } from './shop.ts';
@@ -118,7 +117,7 @@ t.test('nothing is executed, even for a user who may write', async (t) => {
     ['SELEC 1', 400, /syntax error/],
     ['SELECT * FROM missing', 400, /no such table: missing/],
   ] as const;
-  for (const [sql, status, wanted] of sampleOf('UNEXECUTED_STATEMENTS', cases, 3)) {
+  for (const [sql, status, wanted] of cases) {
     t.match(await overHttp(sql, 'shop', owner), { status, body: wanted }, sql);
   }
   t.match(await command(['explain', 'shop', 'DELETE FROM jobs'], owner), { code: 0 });

@@ -9,7 +9,6 @@ import { builtDqlited } from '../../support/built-program.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { daemonFor, errorLines, startDaemon, temporaryDirectory } from '../../support/daemon.ts';
 import { packageModule } from '../../support/embedded.ts';
-import { sampleOf } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { Subscriber } from '../../support/subscriber.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
@@ -53,7 +52,7 @@ t.test('a module that cannot load stops the start, with its file and line', asyn
   };
   const start = ['start', '--data-dir', join(directory, 'unused'), '--address', '127.0.0.1:1'];
   for (const [name, [code]] of Object.entries(cases)) await moduleWith(name, code);
-  for (const [name, [, err]] of sampleOf('UNLOADABLE_MODULES', Object.entries(cases), 1)) {
+  for (const [name, [, err]] of Object.entries(cases)) {
     const ending = await builtDqlited([...start, '--extension', join(directory, name)]);
     t.match(ending, { code: 2, err }, name);
   }

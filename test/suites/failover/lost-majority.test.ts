@@ -3,13 +3,12 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import t from 'tap';
 import { connect } from '../../../src/client/database.ts';
-import { sampleOf } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
 t.setTimeout(120_000);
 
-for (const survivor of sampleOf('SURVIVORS', ['leader', 'follower'], 1)) {
+for (const survivor of ['leader', 'follower']) {
   t.test(`a ${survivor} that has never served a read honours max-staleness`, async (t) => {
     const cluster = await TestCluster.of(t, 3);
     const database = await connect({ servers: cluster.addresses, database: 'app' });

@@ -159,7 +159,7 @@ const harmlessSql = [
   'DETACH main',
 ];
 
-const harmless: readonly HostileInput[] = sampleOf('HARMLESS_SQL', harmlessSql, 20).map((sql) => ({
+const harmless: readonly HostileInput[] = harmlessSql.map((sql) => ({
   ...session(
     sql.length > 60 ? `${sql.slice(0, 60)}...` : sql,
     [sql, `?${sql}`, '?SELECT 1 AS one'],

@@ -34,7 +34,7 @@ export class Generator {
   /** The first deletion of each lifetime. */
   readonly #deletions = new Map<Lifetime, Deletion>();
 
-  /** The steps of a round, the most telling ones first. */
+  /** Each round takes all of these steps, in a random order. */
   readonly #steps: readonly (() => Promise<unknown>)[] = [
     () => this.#rename(),
     () => this.#replaceUnseen(),
@@ -61,23 +61,19 @@ export class Generator {
     this.#erasures = new Erasures(world);
   }
 
-  /**
-   * Runs rounds of the first `stepCount` steps, in a random order. A round of all steps has as many
-   * sweeps as members, the last one at its end. A shorter round ends with a sweep of the leader.
-   */
-  async run(rounds: number, stepCount: number): Promise<void> {
+  /** Runs rounds of steps. Each round has as many sweeps as members, the last one at its end. */
+  async run(rounds: number): Promise<void> {
     const { model, random, site } = this.#world;
     for (const name of names) await this.#create(name);
     const [start, first] = [await timeBetweenWrites(), model.current];
     await Promise.all(names.map((name) => startFollowing(site, name)));
     for (let round = 0; round < rounds; round++) {
-      const left = this.#steps.slice(0, stepCount);
-      const isWhole = left.length === this.#steps.length;
-      for (let sweeps = isWhole ? site.cluster.nodes.length : 1; sweeps > 0; sweeps--) {
+      const left = [...this.#steps];
+      for (let sweeps = site.cluster.nodes.length; sweeps > 0; sweeps--) {
         for (let count = Math.ceil(left.length / sweeps); count > 0; count--) {
           await left.splice(random.int(0, left.length - 1), 1)[0]();
         }
-        await this.#sweep(isWhole ? sweeps + round : 'leader');
+        await this.#sweep(sweeps + round);
       }
     }
     this.#note('restore each database');
@@ -90,11 +86,8 @@ export class Generator {
     this.#world.steps.push(step);
   }
 
-  /**
-   * Asks each member about another name, or only the leader about one. The costly probes ask about
-   * the newest lifetime.
-   */
-  async #sweep(firstMember: number | 'leader'): Promise<void> {
+  /** Asks each member about another name. The costly probes ask about the newest lifetime. */
+  async #sweep(firstMember: number): Promise<void> {
     const { model, site } = this.#world;
     for (const name of model.vacantNames) await this.#create(name);
     this.#note('sweep');
@@ -102,17 +95,9 @@ export class Generator {
     const lifetimes = model.current.reverse();
     // A failover may have removed the earlier ones, which prove that the probes work.
     await this.#clients.leaveTraces(lifetimes[0]);
-    if (firstMember === 'leader') {
-      const leader = await site.cluster.leader();
-      await this.#sweeper.sweep([[leader, lifetimes[0]]]);
-      // Only another member lists the leader's sessions as those of a peer.
-      const follower = nodes.find((node) => node !== leader);
-      await this.#sweeper.repeatBlindProbes(follower, lifetimes[0]);
-    } else {
-      await this.#sweeper.sweep(
-        lifetimes.map((one, at) => [nodes[(firstMember + at) % nodes.length], one]),
-      );
-    }
+    await this.#sweeper.sweep(
+      lifetimes.map((one, at) => [nodes[(firstMember + at) % nodes.length], one]),
+    );
     for (const lifetime of lifetimes) await checkContent(this.#world, lifetime);
     this.#clients.checkSubscriptions();
   }

@@ -14,8 +14,6 @@ t.setTimeout(4 * 3_600_000);
 const executable = textSetting('LIFETIME_PROGRAM', program);
 const seeds = numberSetting('LIFETIME_SEEDS', { short: 1, full: 1, nightly: 5 });
 const rounds = numberSetting('LIFETIME_ROUNDS', { short: 1, full: 1, nightly: 3 });
-/** A number beyond the generator's list means all of its steps. */
-const steps = numberSetting('LIFETIME_STEPS', { short: 1, full: 1, nightly: 100 });
 
 for (let seed = testSeed; seed < testSeed + seeds; seed++) {
   t.test(`no answer holds a predecessor's value or a deleted row, with seed ${seed}`, async (t) => {
@@ -23,9 +21,7 @@ for (let seed = testSeed; seed < testSeed + seeds; seed++) {
     const clients = new Clients(world);
     const sweeper = new Sweeper(world);
     t.teardown(() => clients.close());
-    await new Generator(world, clients, sweeper)
-      .run(rounds, steps)
-      .catch((error) => t.error(error));
+    await new Generator(world, clients, sweeper).run(rounds).catch((error) => t.error(error));
 
     for (const [kind, places] of Object.entries(world.findings)) {
       for (const [place, example] of Object.entries(places))

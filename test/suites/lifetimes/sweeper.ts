@@ -48,10 +48,9 @@ export class Sweeper {
     await this.#world.site.untilArchived(pairs[0][1].name);
     await this.#world.site.cluster.untilApplied();
     if (withCostly) this.#costlySweeps++;
-    const { nodes } = this.#world.site.cluster;
     const pairsFor = ({ isCostly, shows }: Probe, at: number) => {
       if (!isCostly) return pairs;
-      const isDue = shows !== undefined || (at + this.#costlySweeps) % nodes.length === 0;
+      const isDue = shows !== undefined || (at + this.#costlySweeps) % pairs.length === 0;
       return withCostly && isDue ? pairs.slice(0, 1) : [];
     };
     const queue = this.probes
@@ -63,14 +62,6 @@ export class Sweeper {
       }
     };
     await Promise.all(Array.from({ length: concurrentProbes }, work));
-  }
-
-  /** Asks another member with the probes that have not shown a live marker yet. */
-  async repeatBlindProbes(node: Node, lifetime: Lifetime): Promise<void> {
-    for (const probe of this.probes.filter(({ name }) => this.blindProbes.includes(name))) {
-      for (const asker of probe.askers ?? usualAskers)
-        await this.#ask(probe, asker, node, lifetime);
-    }
   }
 
   async #ask(probe: Probe, asker: Asker, node: Node, lifetime: Lifetime): Promise<void> {

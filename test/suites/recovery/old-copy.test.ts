@@ -13,7 +13,6 @@ import { dqlited } from '../../support/command-line.ts';
 import { program, temporaryDirectory } from '../../support/daemon.ts';
 import { followAdvice } from '../../support/follow-advice.ts';
 import { Listed, untilThreeVoters } from '../../support/listed.ts';
-import { sampleOf } from '../../support/settings.ts';
 import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 
@@ -144,7 +143,7 @@ const forks: Record<string, Fork> = {
   },
 };
 
-for (const [name, fork] of sampleOf('FORKS', Object.entries(forks), 1)) {
+for (const [name, fork] of Object.entries(forks)) {
   const title = `a server that meets ${name} sets its files aside, and gets the data anew`;
   t.test(title, async (t) => {
     const { a, b, servers } = await forked(t, fork);

@@ -9,7 +9,6 @@ import { Cluster, membersKnownBy, reportOf } from '../../../src/wire/queries/clu
 import { dqlited } from '../../support/command-line.ts';
 import { Listed, untilThreeVoters } from '../../support/listed.ts';
 import { readMilestones } from '../../support/milestones.ts';
-import { sampleOf } from '../../support/settings.ts';
 import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 
@@ -68,7 +67,7 @@ const untilStatusSays = async (directory, pattern) => {
   );
 };
 
-for (const where of sampleOf('ROLLBACK_PLACES', ['its own address', 'a new address'], 1)) {
+for (const where of ['its own address', 'a new address']) {
   t.test(`a disk that is rolled back at ${where} elects no leader`, async (t) => {
     const isInPlace = where === 'its own address';
     const servers = await startedCluster(t, isInPlace ? [] : auto);

@@ -4,7 +4,7 @@ import t from 'tap';
 import { Databases } from '../../../src/admin/databases.ts';
 import { LeaderAccess } from '../../../src/admin/leader-access.ts';
 import { connectTo } from '../../../src/runtime/native/endpoints.ts';
-import { numberSetting, sampleOf, testSeed } from '../../support/settings.ts';
+import { numberSetting, testSeed } from '../../support/settings.ts';
 import { SqlConnection } from '../../support/sql-connection.ts';
 import { suspend } from '../../support/suspend.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
@@ -49,7 +49,6 @@ const faults: readonly ((cluster: TestCluster, leader: Node) => Promise<void>)[]
     process.kill(processId, 'SIGCONT');
   },
 ];
-const chosenFaults = sampleOf('SERIALIZABILITY_FAULTS', faults, 2);
 
 t.test('transactions of all kinds have an order, whatever happens to the servers', async (t) => {
   t.comment(`TEST_SEED=${seed}`);
@@ -78,7 +77,7 @@ t.test('transactions of all kinds have an order, whatever happens to the servers
     );
   };
   for (let round = 0; round < rounds; round++) {
-    for (const fault of chosenFaults) {
+    for (const fault of faults) {
       await untilProgress();
       await fault(cluster, await cluster.leader());
     }
