@@ -11,10 +11,24 @@ t.setTimeout(300_000);
 
 const shared = await daemonFor(t, ['--busy-timeout', '200000']);
 
+/**
+ * Returns the number of packets on each connection, from the first one that contains `text`. That
+ * leaves out the brief connections on which the client looks for the leader while a call is slow.
+ */
+function packetsFrom(proxy, text) {
+  const packets = new Map();
+  proxy.onRequest = (chunk, client) => {
+    if (packets.has(client) || chunk.includes(text))
+      packets.set(client, (packets.get(client) ?? 0) + 1);
+  };
+  return packets;
+}
+
 t.test('many databases are served by 32 connections, and none sees another', async (t) => {
   const count = numberSetting('SERVED_DATABASES', { short: 100, full: 100, nightly: 1000 });
   const daemon = await daemonFor(t);
   const proxy = await FaultyProxy.before(t, [daemon.address]);
+  const packets = packetsFrom(proxy, 'tenant-');
   const cluster = await connectCluster(`dqlite://${proxy.addresses}?timeoutMs=200000`);
   t.teardown(() => cluster.close());
   const names = Array.from({ length: count }, (_, i) => `tenant-${i}`);
@@ -34,7 +48,7 @@ t.test('many databases are served by 32 connections, and none sees another', asy
   let listed = 0;
   for await (const _database of cluster.list()) listed++;
   t.equal(listed, count + 1);
-  t.ok(proxy.counts.connections <= 34, `${proxy.counts.connections} connections were ever opened`);
+  t.ok(packets.size > 1 && packets.size <= 32, `${packets.size} connections were ever used`);
 });
 
 t.test('a database that waits for its lock leaves connections to the others', async (t) => {
@@ -65,13 +79,14 @@ t.test('a call to another database takes one round trip', async (t) => {
   const databases = ['one', 'two'].map((name) => cluster.database(name));
   for (const [i, database] of databases.entries())
     await database.exec(`CREATE TABLE t AS SELECT ${i} AS i`);
-  proxy.counts.requests = 0;
+  const packets = packetsFrom(proxy, 'SELECT i');
   for (let call = 0; call < 20; call++) {
     const i = call % 2;
     t.strictSame(await databases[i].prepare('SELECT i FROM t').query(), [{ i }]);
   }
   // A connection that has been idle for a second is tested first.
-  t.ok(proxy.counts.requests < 25, `${proxy.counts.requests} packets for 20 calls`);
+  t.equal(packets.size, 1);
+  for (const count of packets.values()) t.ok(count < 25, `${count} packets for 20 calls`);
 
   const endless =
     'WITH RECURSIVE c(n) AS (SELECT 1 UNION ALL SELECT n FROM c) SELECT max(n) FROM c';

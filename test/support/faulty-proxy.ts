@@ -36,6 +36,8 @@ export class FaultyProxy {
   readonly counts = { connections: 0, requests: 0 };
   /** If set, each chunk in either direction waits for this. */
   delay: (() => Promise<unknown>) | undefined;
+  /** If set, it is called with each chunk that a client sends. */
+  onRequest: ((chunk: Buffer, client: Socket) => void) | undefined;
   readonly #servers: readonly string[];
   #fault: Fault | undefined;
   #passedBytes = 0;
@@ -74,8 +76,10 @@ export class FaultyProxy {
     let losing: Fault | undefined;
     const pass = async (from: Socket, to: Socket): Promise<void> => {
       for await (const chunk of from) {
-        if (from === client) this.counts.requests++;
-        else if (losing !== undefined) return void (await losing.action?.());
+        if (from === client) {
+          this.counts.requests++;
+          this.onRequest?.(chunk, client);
+        } else if (losing !== undefined) return void (await losing.action?.());
         if (this.delay !== undefined) await this.delay();
         const fault = this.#faultAt(chunk);
         if (fault?.losesAnswer) losing = fault;
