@@ -11,6 +11,7 @@ import { browserFor } from '../support/browser.ts';
 import { dqlited } from '../support/command-line.ts';
 import { temporaryDirectory } from '../support/daemon.ts';
 import { databaseFor } from '../support/database.ts';
+import { isNightly, nightlyOnly } from '../support/settings.ts';
 import { suspend } from '../support/suspend.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
@@ -60,7 +61,8 @@ t.test(
   'the console does what was asked',
   { skip: browserProgram().missing ?? false },
   async (t) => {
-    const cluster = await TestCluster.of(t, 3);
+    // Only tests of the nightly run need a cluster.
+    const cluster = await TestCluster.of(t, isNightly ? 3 : 1);
     const leader = await cluster.leader();
     const followers = cluster.nodes.filter((node) => node !== leader);
     const database = await databaseFor(t, cluster.addresses, 'shop');
@@ -118,25 +120,29 @@ t.test(
       t.equal(await page.locator('.result').count(), 1);
     });
 
-    await t.test('a script continues on another page, and a reload asks first', async (t) => {
-      const page = await open(t, 'sql/shop');
-      const held = await gate(page, 'request');
-      await type(page, "INSERT INTO t VALUES (2); INSERT INTO t VALUES (3); SELECT 'last'");
-      await click(page, 'Run');
-      await held.reached;
-      await page.getByRole('link', { name: 'Activity' }).click();
-      await page.getByRole('heading', { name: 'Running now' }).waitFor();
-      const unload = "!dispatchEvent(new Event('beforeunload', { cancelable: true }))";
-      t.ok(await page.evaluate(unload));
-      held.open();
-      await until(
-        async () => (await stored()) === '1,2,3',
-        () => 'the script writes both rows',
-      );
-      await page.getByRole('link', { name: 'SQL' }).click();
-      await page.getByRole('cell', { name: 'last' }).waitFor();
-      t.notOk(await page.evaluate(unload));
-    });
+    await t.test(
+      'a script continues on another page, and a reload asks first',
+      nightlyOnly,
+      async (t) => {
+        const page = await open(t, 'sql/shop');
+        const held = await gate(page, 'request');
+        await type(page, "INSERT INTO t VALUES (2); INSERT INTO t VALUES (3); SELECT 'last'");
+        await click(page, 'Run');
+        await held.reached;
+        await page.getByRole('link', { name: 'Activity' }).click();
+        await page.getByRole('heading', { name: 'Running now' }).waitFor();
+        const unload = "!dispatchEvent(new Event('beforeunload', { cancelable: true }))";
+        t.ok(await page.evaluate(unload));
+        held.open();
+        await until(
+          async () => (await stored()) === '1,2,3',
+          () => 'the script writes both rows',
+        );
+        await page.getByRole('link', { name: 'SQL' }).click();
+        await page.getByRole('cell', { name: 'last' }).waitFor();
+        t.notOk(await page.evaluate(unload));
+      },
+    );
 
     await t.test('a second click on Run asks before it writes again', async (t) => {
       const page = await open(t, 'sql/shop');
@@ -184,20 +190,24 @@ t.test(
       t.equal(await stored(), '1,2,2', 'but a button of its own does');
     });
 
-    await t.test('a failed script shows its earlier results, and what was committed', async (t) => {
-      const page = await open(t, 'sql/shop');
-      const script =
-        "INSERT INTO t VALUES (2);\nSELECT 'seen'; BEGIN;\nDELETE FROM t;\nSELECT nope";
-      await run(page, script, 'no such column: nope');
-      t.strictSame(await cells(page), ['seen']);
-      t.strictSame(await page.getByText(/changed\./).allInnerTexts(), [
-        'Line 1: 1 row changed. Committed.',
-        'Line 3: 2 rows changed. Rolled back.',
-      ]);
-      t.equal(await stored(), '1,2');
-    });
+    await t.test(
+      'a failed script shows its earlier results, and what was committed',
+      nightlyOnly,
+      async (t) => {
+        const page = await open(t, 'sql/shop');
+        const script =
+          "INSERT INTO t VALUES (2);\nSELECT 'seen'; BEGIN;\nDELETE FROM t;\nSELECT nope";
+        await run(page, script, 'no such column: nope');
+        t.strictSame(await cells(page), ['seen']);
+        t.strictSame(await page.getByText(/changed\./).allInnerTexts(), [
+          'Line 1: 1 row changed. Committed.',
+          'Line 3: 2 rows changed. Rolled back.',
+        ]);
+        t.equal(await stored(), '1,2');
+      },
+    );
 
-    await t.test("End spares the connection's next statement", async (t) => {
+    await t.test("End spares the connection's next statement", nightlyOnly, async (t) => {
       const page = await open(t, 'activity');
       const first = await startEndless(t, 'earlier');
       await page
@@ -216,21 +226,25 @@ t.test(
       t.match(await page.getByRole('dialog').innerText(), 'AS earlier');
     });
 
-    await t.test("a follower's Activity shows and ends a query on the leader", async (t) => {
-      const { ended } = await startEndless(t, 'elsewhere');
-      const page = await open(t, 'activity', followers[0].address);
-      const row = page
-        .getByRole('region', { name: 'Sessions' })
-        .getByRole('row', { name: /elsewhere/ });
-      t.match(await row.innerText(), leader.address);
-      await row.getByRole('button', { name: 'End' }).click();
-      await click(page, 'Interrupt');
-      t.match(await ended, { message: /interrupted/ });
-      const stranger = `/api/peers/${leader.address}/sessions/1/kill`;
-      t.match(await ask(stranger, 'POST'), { code: 'NOT_FOUND' }, 'only other members are asked');
-    });
+    await t.test(
+      "a follower's Activity shows and ends a query on the leader",
+      nightlyOnly,
+      async (t) => {
+        const { ended } = await startEndless(t, 'elsewhere');
+        const page = await open(t, 'activity', followers[0].address);
+        const row = page
+          .getByRole('region', { name: 'Sessions' })
+          .getByRole('row', { name: /elsewhere/ });
+        t.match(await row.innerText(), leader.address);
+        await row.getByRole('button', { name: 'End' }).click();
+        await click(page, 'Interrupt');
+        t.match(await ended, { message: /interrupted/ });
+        const stranger = `/api/peers/${leader.address}/sessions/1/kill`;
+        t.match(await ask(stranger, 'POST'), { code: 'NOT_FOUND' }, 'only other members are asked');
+      },
+    );
 
-    await t.test('a new result has the order of its query', async (t) => {
+    await t.test('a new result has the order of its query', nightlyOnly, async (t) => {
       const page = await open(t, 'sql/shop');
       await run(page, 'SELECT 2 AS n UNION ALL SELECT 1', '2 rows');
       await click(page, 'n');
@@ -257,7 +271,7 @@ t.test(
       }
     });
 
-    await t.test('a CSV file imports exactly', async (t) => {
+    await t.test('a CSV file imports exactly', nightlyOnly, async (t) => {
       const page = await open(t, 'sql/shop');
       await run(page, "SELECT '01234' AS zip, '+49 170' AS phone, 5 AS n", '1 row');
       const file = join(await temporaryDirectory(t), 'people.csv');
@@ -279,6 +293,7 @@ t.test(
 
     await t.test(
       "a table's SQL button leaves the draft alone, and runs no edited text",
+      nightlyOnly,
       async (t) => {
         const page = await open(t, 'sql/shop');
         await type(page, 'SELECT draft');
@@ -297,7 +312,7 @@ t.test(
       },
     );
 
-    await t.test('Back asks before it discards an edited row', async (t) => {
+    await t.test('Back asks before it discards an edited row', nightlyOnly, async (t) => {
       const page = await open(t, 'databases/shop');
       await page.getByRole('link', { name: 't', exact: true }).click();
       await click(page, 'Edit row 1');
@@ -315,7 +330,7 @@ t.test(
       await page.getByRole('region', { name: 'Tables' }).waitFor();
     });
 
-    await t.test("a database's page follows its tables and its drop", async (t) => {
+    await t.test("a database's page follows its tables and its drop", nightlyOnly, async (t) => {
       await ask('/brief', 'POST', 'CREATE TABLE first (v)');
       const page = await open(t, 'databases/brief', followers[0].address);
       await page.getByRole('link', { name: 'first' }).waitFor();
@@ -325,7 +340,7 @@ t.test(
       await page.getByText('This database has been dropped.').waitFor();
     });
 
-    await t.test('seven table pages work at once', async (t) => {
+    await t.test('seven table pages work at once', nightlyOnly, async (t) => {
       const pages = [await open(t, 'databases/shop/t')];
       while (pages.length < 7) {
         await pages.at(-1)?.getByText('Live', { exact: true }).waitFor();
@@ -338,25 +353,29 @@ t.test(
       t.equal(await pages[0].getByLabel('v', { exact: true }).inputValue(), 'news');
     });
 
-    await t.test("the grid's queries are not among the user's statements", async (t) => {
-      const page = await open(t, 'databases/shop/t');
-      await click(page, 'Edit row 1');
-      await page.getByRole('dialog').waitFor();
-      const { statements } = await ask('/api/statements?limit=1000');
-      t.ok(statements.length > 0);
-      t.strictSame(
-        statements.map(({ sql }) => sql).filter((sql) => /^SELECT.*typeof/i.test(sql)),
-        [],
-      );
-    });
+    await t.test(
+      "the grid's queries are not among the user's statements",
+      nightlyOnly,
+      async (t) => {
+        const page = await open(t, 'databases/shop/t');
+        await click(page, 'Edit row 1');
+        await page.getByRole('dialog').waitFor();
+        const { statements } = await ask('/api/statements?limit=1000');
+        t.ok(statements.length > 0);
+        t.strictSame(
+          statements.map(({ sql }) => sql).filter((sql) => /^SELECT.*typeof/i.test(sql)),
+          [],
+        );
+      },
+    );
 
-    await t.test('a filter on an unknown column is an error', async (t) => {
+    await t.test('a filter on an unknown column is an error', nightlyOnly, async (t) => {
       const page = await open(t, 'databases/shop/t?where=nope&is=%3D&value=1');
       await page.getByText('t has no column nope.').waitFor();
       t.equal(await page.locator('.grid').count(), 0);
     });
 
-    await t.test('permissions return after a failed request', async (t) => {
+    await t.test('permissions return after a failed request', nightlyOnly, async (t) => {
       const page = await open(t, 'databases');
       await page.getByRole('button', { name: 'Import…' }).waitFor();
       await page.route('**/api/me', (route) => route.abort(), { times: 1 });
@@ -364,7 +383,7 @@ t.test(
       await click(page, 'Import…');
     });
 
-    await t.test("an import's error names its file", async (t) => {
+    await t.test("an import's error names its file", nightlyOnly, async (t) => {
       const page = await open(t, 'databases');
       await click(page, 'Import…');
       const buffer = Buffer.alloc(5000, 'x');
@@ -375,7 +394,7 @@ t.test(
       t.match(await page.getByRole('alert').innerText(), /^a\.db is not an SQLite database/);
     });
 
-    await t.test("the header's SQL link remembers the database", async (t) => {
+    await t.test("the header's SQL link remembers the database", nightlyOnly, async (t) => {
       await ask('/zoo', 'POST', 'CREATE TABLE t (v)');
       const page = await open(t, 'databases/zoo');
       await page.getByRole('region', { name: 'Tables' }).waitFor();
@@ -384,7 +403,7 @@ t.test(
       t.equal(await page.getByRole('combobox', { name: 'Database' }).inputValue(), 'zoo');
     });
 
-    await t.test('a long name fits on a phone', async (t) => {
+    await t.test('a long name fits on a phone', nightlyOnly, async (t) => {
       const name = 'tenant_'.repeat(14);
       await ask(`/${name}`, 'POST', 'CREATE TABLE t (v)');
       const phone = { viewport: { width: 360, height: 740 }, isMobile: true };
@@ -403,31 +422,35 @@ t.test(
       t.equal(await page.evaluate('document.documentElement.scrollWidth'), 360);
     });
 
-    await t.test('the list pages, and a new order starts on the first page', async (t) => {
-      const names = Array.from({ length: 52 }, (_, i) => `paged${10 + i}`);
-      await Promise.all(names.map((name) => ask(`/${name}`, 'POST', 'CREATE TABLE t (v)')));
-      const page = await open(t, 'databases?search=paged&sort=name', followers[0].address);
-      const links = page.getByRole('region', { name: 'Databases' }).getByRole('link');
-      await click(page, 'Next');
-      await links.getByText('paged61').waitFor();
-      t.strictSame(await links.allInnerTexts(), names.slice(50));
-      await click(page, 'Previous');
-      await links.getByText('paged10').waitFor();
-      t.strictSame(await links.allInnerTexts(), names.slice(0, 50));
-      await click(page, 'Next');
-      await ask('/paged61', 'POST', 'INSERT INTO t VALUES (zeroblob(99000))');
-      await click(page, 'Size');
-      await links.first().getByText('paged61').waitFor();
-      await page.getByText('Page 1 of 2').waitFor();
-      await click(page, 'Name');
-      await links.first().getByText('paged10').waitFor();
-      await click(page, 'Next');
-      await links.first().getByText('paged60').waitFor();
-      await page.getByRole('link', { name: 'Databases' }).click();
-      await links.first().getByText('paged61').waitFor();
-      await page.getByText('Page 1 of 2').waitFor();
-      t.equal(await page.getByRole('alert').count(), 0, "so does the header's link");
-    });
+    await t.test(
+      'the list pages, and a new order starts on the first page',
+      nightlyOnly,
+      async (t) => {
+        const names = Array.from({ length: 52 }, (_, i) => `paged${10 + i}`);
+        await Promise.all(names.map((name) => ask(`/${name}`, 'POST', 'CREATE TABLE t (v)')));
+        const page = await open(t, 'databases?search=paged&sort=name', followers[0].address);
+        const links = page.getByRole('region', { name: 'Databases' }).getByRole('link');
+        await click(page, 'Next');
+        await links.getByText('paged61').waitFor();
+        t.strictSame(await links.allInnerTexts(), names.slice(50));
+        await click(page, 'Previous');
+        await links.getByText('paged10').waitFor();
+        t.strictSame(await links.allInnerTexts(), names.slice(0, 50));
+        await click(page, 'Next');
+        await ask('/paged61', 'POST', 'INSERT INTO t VALUES (zeroblob(99000))');
+        await click(page, 'Size');
+        await links.first().getByText('paged61').waitFor();
+        await page.getByText('Page 1 of 2').waitFor();
+        await click(page, 'Name');
+        await links.first().getByText('paged10').waitFor();
+        await click(page, 'Next');
+        await links.first().getByText('paged60').waitFor();
+        await page.getByRole('link', { name: 'Databases' }).click();
+        await links.first().getByText('paged61').waitFor();
+        await page.getByText('Page 1 of 2').waitFor();
+        t.equal(await page.getByRole('alert').count(), 0, "so does the header's link");
+      },
+    );
 
     await t.test('a page of the list starts at its top, and an emptied one is left', async (t) => {
       const names = Array.from({ length: 51 }, (_, i) => `n137_${10 + i}`);
@@ -446,31 +469,35 @@ t.test(
       await page.getByRole('link', { name: 'n137_59' }).waitFor();
     });
 
-    await t.test('after the leader hangs, each overview gives one account', async (t) => {
-      const pages: Page[] = [];
-      for (const { address } of followers) {
-        const page = await open(t, '', address);
-        await page.getByRole('heading', { name: 'Healthy' }).waitFor();
-        await page.evaluate(`window.accounts = new Set();
+    await t.test(
+      'after the leader hangs, each overview gives one account',
+      nightlyOnly,
+      async (t) => {
+        const pages: Page[] = [];
+        for (const { address } of followers) {
+          const page = await open(t, '', address);
+          await page.getByRole('heading', { name: 'Healthy' }).waitFor();
+          await page.evaluate(`window.accounts = new Set();
         const panel = document.querySelector('.cluster');
         new MutationObserver(() => accounts.add(panel.textContent))
           .observe(panel, { subtree: true, childList: true, characterData: true })`);
-        pages.push(page);
-      }
-      suspend(leader.process.processId);
-      for (const page of pages) {
-        await page.getByRole('heading', { name: 'No fault tolerance' }).waitFor();
-        await page.getByText('One failure from a stop').waitFor();
-        const accounts: string[] = await page.evaluate('[...accounts]');
-        t.strictSame(
-          accounts.filter((one) => /tolerate 1.*(no_spare_voter|no_leader)/.test(one)),
-          [],
-        );
-      }
-      await goTo(pages[0], 'members');
-      const row = pages[0].getByRole('row', { name: new RegExp(`^${leader.id} `) });
-      t.ok(await row.getByRole('button', { name: 'Make leader' }).isDisabled());
-      await leader.process.kill();
-    });
+          pages.push(page);
+        }
+        suspend(leader.process.processId);
+        for (const page of pages) {
+          await page.getByRole('heading', { name: 'No fault tolerance' }).waitFor();
+          await page.getByText('One failure from a stop').waitFor();
+          const accounts: string[] = await page.evaluate('[...accounts]');
+          t.strictSame(
+            accounts.filter((one) => /tolerate 1.*(no_spare_voter|no_leader)/.test(one)),
+            [],
+          );
+        }
+        await goTo(pages[0], 'members');
+        const row = pages[0].getByRole('row', { name: new RegExp(`^${leader.id} `) });
+        t.ok(await row.getByRole('button', { name: 'Make leader' }).isDisabled());
+        await leader.process.kill();
+      },
+    );
   },
 );

@@ -214,7 +214,7 @@ t.test('an import gives the strings of views and triggers single quotes', async 
       'id\n1\n',
     ],
   ];
-  for (const [kind, schema, rewritten, sql, rows] of cases) {
+  for (const [kind, schema, rewritten, sql, rows] of sampleOf('IMPORTED_SCHEMAS', cases, 1)) {
     const path = fileWith(directory, kind, schema);
     const before = readFileSync(path);
     for (const [way, load] of Object.entries(ways)) {
@@ -285,7 +285,7 @@ t.test('a dump reloads into a database that allows no such strings', async (t) =
     ['view', 'SELECT * FROM todo', 'id\n1\n'],
     ['tables', 'SELECT label FROM tasks', 'label\ntask 1\ntask 2\n'],
   ];
-  for (const [name, sql, rows] of cases) {
+  for (const [name, sql, rows] of sampleOf('DUMPED_SCHEMAS', cases, 1)) {
     for (const [kind, dump] of Object.entries(dumps)) {
       const [path, target] = [join(directory, 'dump.sql'), `${kind}-${name}`];
       writeFileSync(path, await dump(name));

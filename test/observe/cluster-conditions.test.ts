@@ -15,6 +15,7 @@ import { dqlited } from '../support/command-line.ts';
 import { startDaemon, temporaryDirectory } from '../support/daemon.ts';
 import { followAdvice, runAsPrinted } from '../support/follow-advice.ts';
 import { replaceFile } from '../support/replace-file.ts';
+import { nightlyOnly } from '../support/settings.ts';
 import { fill, smallFileSystem } from '../support/small-file-system.ts';
 import { TestCluster } from '../support/test-cluster.ts';
 import { until } from '../support/until.ts';
@@ -93,7 +94,7 @@ t.test('members that differ, a lost voter, and a lost majority', async (t) => {
   t.equal(code, 0);
   t.match(JSON.parse(out).conditions, [{ name: 'no_leader', severity: 'critical' }]);
 
-  await t.test('the lost voters come back empty', async () => {
+  await t.test('the lost voters come back empty', nightlyOnly, async () => {
     // These have begun to join, as servers do that come back before the leader is missed.
     const joining = [second, third].map(({ directory, process }) => {
       const place = { directory: `${directory}-new`, id: 'generated', port: process.port };
@@ -124,7 +125,7 @@ t.test('members that differ, a lost voter, and a lost majority', async (t) => {
   });
 });
 
-t.test('old servers that come back after a recovery', async (t) => {
+t.test('old servers that come back after a recovery', nightlyOnly, async (t) => {
   const cluster = await TestCluster.of(t, 3);
   const [recovered, ...old] = cluster.nodes;
   await recovered.process.kill();
@@ -167,7 +168,7 @@ t.test('old servers that come back after a recovery', async (t) => {
   });
 });
 
-t.test('standalone servers that are later given the same list', async (t) => {
+t.test('standalone servers that are later given the same list', nightlyOnly, async (t) => {
   const clusters = [await TestCluster.of(t, 1), await TestCluster.of(t, 1)];
   const nodes = clusters.map(({ nodes }) => nodes[0]);
   const list = ['--cluster', nodes.map(({ address }) => address).join()];
@@ -180,19 +181,23 @@ t.test('standalone servers that are later given the same list', async (t) => {
   }
 });
 
-t.test('a new server whose disk fills before it learns that it is a member', async (t) => {
-  const place = await smallFileSystem(t, 40);
-  if (place === undefined) return;
-  const cluster = await TestCluster.of(t, 1);
-  const url = `http://${cluster.addresses[0]}/app`;
-  const body = 'CREATE TABLE IF NOT EXISTS t (v); INSERT INTO t VALUES (randomblob(4000000))';
-  for (let i = 0; i < 14; i++) await fetch(url, { method: 'POST', body });
-  const joining = await cluster.add(2, [], join(place, 'data'));
-  const text = await shows(t, joining, ['disk_full', 'no_spare_voter']);
-  t.match(text, new RegExp(`^2 +${joining.address} `, 'm'));
-});
+t.test(
+  'a new server whose disk fills before it learns that it is a member',
+  nightlyOnly,
+  async (t) => {
+    const place = await smallFileSystem(t, 40);
+    if (place === undefined) return;
+    const cluster = await TestCluster.of(t, 1);
+    const url = `http://${cluster.addresses[0]}/app`;
+    const body = 'CREATE TABLE IF NOT EXISTS t (v); INSERT INTO t VALUES (randomblob(4000000))';
+    for (let i = 0; i < 14; i++) await fetch(url, { method: 'POST', body });
+    const joining = await cluster.add(2, [], join(place, 'data'));
+    const text = await shows(t, joining, ['disk_full', 'no_spare_voter']);
+    t.match(text, new RegExp(`^2 +${joining.address} `, 'm'));
+  },
+);
 
-t.test('a disk that fills up', async (t) => {
+t.test('a disk that fills up', nightlyOnly, async (t) => {
   const place = await smallFileSystem(t, 64);
   if (place === undefined) return;
   const directory = join(place, 'data');
@@ -216,7 +221,7 @@ t.test('a disk that fills up', async (t) => {
   await shows(t, server, []);
 });
 
-t.test('certificates that expire, and an archive that fails', async (t) => {
+t.test('certificates that expire, and an archive that fails', nightlyOnly, async (t) => {
   const dir = await temporaryDirectory(t);
   const [certificates, tlsDir] = [join(dir, 'dqlited-certs'), join(dir, 'tls')];
   await dqlited(['cert', 'init', '127.0.0.1', '--dir', certificates]);
@@ -308,7 +313,7 @@ t.test('certificates that expire, and an archive that fails', async (t) => {
   });
 });
 
-t.test('a server that stays close to its memory limit', async (t) => {
+t.test('a server that stays close to its memory limit', nightlyOnly, async (t) => {
   const directory = join(await temporaryDirectory(t), 'data');
   const daemon = await startDaemon({
     directory,

@@ -29,8 +29,8 @@ export const testEngine = textSetting('TEST_ENGINE', '');
 export const ciOnly = { skip: runsInFull ? false : 'runs with CI=1' };
 
 /**
- * Options for a test that only the nightly run includes, because it repeats another one at a larger
- * size or on another engine, or needs a large download or build.
+ * Options for a costly test that only the nightly run includes, because a cheaper one exercises the
+ * same mechanism on every commit.
  */
 export const nightlyOnly = { skip: isNightly ? false : 'runs in .ci/nightly' };
 

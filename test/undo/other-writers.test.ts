@@ -7,6 +7,7 @@ import { maxNotedRanges } from '../../src/undo/recording/reuse-note.ts';
 import { dqlited } from '../support/command-line.ts';
 import { FaultyProxy } from '../support/faulty-proxy.ts';
 import { sqlite } from '../support/native-sqlite.ts';
+import { sampleOf } from '../support/settings.ts';
 import { siteFor } from './site.ts';
 
 t.setTimeout(600_000);
@@ -187,7 +188,11 @@ t.test('skipping loses no moved row, and refuses if it may double one', async (t
     ['UPDATE t SET id = id - 1', 'INSERT INTO t VALUES (2, 99)', '0|10 1|20 2|99', '', 3],
     ['UPDATE OR REPLACE t SET id = 2, v = 11 WHERE id = 1', reuse, '1|99 2|11', '', 2],
   ];
-  for (const [at, [mistake, later, rows, old, left, warns = false]] of cases.entries()) {
+  for (const [at, [mistake, later, rows, old, left, warns = false]] of sampleOf(
+    'MOVES',
+    [...cases.entries()],
+    1,
+  )) {
     const name = `moved${at}`;
     const id = await mistaken(name, setup, `BEGIN; ${mistake}; COMMIT`, later);
     const err = new RegExp(`(for|left) ${left} row`);
@@ -206,7 +211,7 @@ t.test('skipping loses no moved row, and refuses if it may double one', async (t
 
 t.test('no child goes to another parent, whatever foreign-keys is set to', async (t) => {
   const setup = `${accounts}; CREATE TABLE c (id INTEGER PRIMARY KEY, parent REFERENCES t); INSERT INTO c VALUES (1, 1), (2, 2)`;
-  for (const mode of ['off', 'on']) {
+  for (const mode of sampleOf('KEY_MODES', ['off', 'on'], 1)) {
     for (const [at, mistake] of ['DELETE FROM c; DELETE FROM t', 'DELETE FROM c'].entries()) {
       const name = `family_${mode}${at}`;
       const id = await mistaken(
@@ -319,7 +324,7 @@ t.test('a row that one transaction recreates is a later write, and no other row 
       .map((write, w) => ({ name: `é${s}${w}`, shape, write })),
   );
   const each = (make) => cases.map((one) => make(one).replaceAll('@', one.name)).join(';');
-  for (const begin of ['BEGIN', 'BEGIN CONCURRENT']) {
+  for (const begin of sampleOf('BEGINS', ['BEGIN', 'BEGIN CONCURRENT'], 1)) {
     const name = begin.replace(' ', '_');
     const id = await mistaken(
       name,
@@ -351,7 +356,7 @@ t.test('a table that one transaction empties and refills holds later writes', as
     // This one runs on an SQL thread, spans several log entries, and has too many ids to list.
     `DELETE FROM t; ${refill}; INSERT INTO t SELECT 2 * value, zeroblob(400) FROM generate_series(2, ${maxNotedRanges + 9})`,
   ];
-  for (const [at, write] of writes.entries()) {
+  for (const [at, write] of sampleOf('REFILLS', [...writes.entries()], 1)) {
     const id = await mistaken(
       `refilled${at}`,
       accounts,
@@ -393,7 +398,11 @@ t.test(
         { code: 1, err: /reused \(commit \d+\)/ },
       ],
     ];
-    for (const [at, [earlier, mistake, later, result]] of cases.entries()) {
+    for (const [at, [earlier, mistake, later, result]] of sampleOf(
+      'PASSED_IDS',
+      [...cases.entries()],
+      3,
+    )) {
       const id = await mistaken(`passed${at}`, `${setup}; ${earlier}`, mistake, later);
       t.match(await undo(`passed${at}`, id, '--yes'), result, `${mistake}, then ${later}`);
     }

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import t from 'tap';
 import { dqlited } from '../support/command-line.ts';
 import { contentOfFile, sqlite } from '../support/native-sqlite.ts';
+import { sampleOf } from '../support/settings.ts';
 import { siteFor } from './site.ts';
 
 t.setTimeout(600_000);
@@ -52,7 +53,11 @@ t.test('an index that equals its table is restored, by the command or its script
   ];
   const queries = [found, "SELECT count(*) FROM search('oops OR rum')"];
   for (const [kind, setup] of Object.entries(setups)) {
-    for (const [at, [mistake, since, wanted]] of mistakes.entries()) {
+    for (const [at, [mistake, since, wanted]] of sampleOf(
+      'INDEX_MISTAKES',
+      [...mistakes.entries()],
+      1,
+    )) {
       const name = `${kind}${at}`;
       const id = await mistaken(name, setup, mistake);
       await sql(name, since);
@@ -87,7 +92,7 @@ t.test('any other index is refused, and --no-strict restores the rows and names 
     [[external, triggers(add, unindex), rows], stray, 'does not equal the table posts'],
     [[ownText, triggers(add, remove), rows], stray, 'does not equal the table posts'],
   ];
-  for (const [at, [setup, later, cause]] of cases.entries()) {
+  for (const [at, [setup, later, cause]] of sampleOf('DOUBTED_INDEXES', [...cases.entries()], 2)) {
     const name = `doubted${at}`;
     const id = await mistaken(name, [posts, ...setup].join(';'), deletion);
     await sql(name, later);

@@ -4,12 +4,14 @@
 // with the Debian package, and test/suites/mixed/migration.test.ts follows docs/operations/migration.md under load.
 import t from 'tap';
 import { namespacesMissing } from '../../support/namespaces.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 import { cNodeCommand, cNodeMissing } from '../interop/c-node.ts';
 import { allReady, Host } from './host.ts';
 import { blocksOf, root } from './page.ts';
 
 t.setTimeout(900_000);
 const options = { skip: namespacesMissing() ?? false, timeout: 300_000 };
+const nightly = { ...options, skip: nightlyOnly.skip || options.skip };
 
 const sql = (text: string, database = 'app') => `dqlited sql --format csv ${database} "${text}"`;
 const firstNote = sql("CREATE TABLE notes (text); INSERT INTO notes VALUES ('kept')");
@@ -37,7 +39,7 @@ t.test('the first screen of the README gives a server that responds', options, a
 
 t.test(
   'a cluster from docs/operations/deploy.md, with backups from docs/operations/backup.md',
-  options,
+  nightly,
   async (t) => {
     const hosts = await Host.at(t, 1, 2, 3);
     const [first, , third] = hosts;
@@ -119,7 +121,7 @@ t.test('docs/operations/backup.md restores from an encrypted archive', options, 
   await t.rejects(host.type('dqlited restore --from /mnt/backup --database app open.db'), /key/);
 });
 
-t.test('three applications by docs/guides/embedding.md are a cluster', options, async (t) => {
+t.test('three applications by docs/guides/embedding.md are a cluster', nightly, async (t) => {
   const page = 'docs/guides/embedding.md';
   const title = 'Embed a server in your application';
   const hosts = await Host.at(t, 1, 2, 3);
@@ -139,7 +141,7 @@ t.test('three applications by docs/guides/embedding.md are a cluster', options, 
 
 t.test(
   'docs/operations/migration.md joins a C server in a network, and takes over its directory',
-  { ...options, skip: options.skip || (cNodeMissing() ?? false) },
+  { ...nightly, skip: nightly.skip || (cNodeMissing() ?? false) },
   async (t) => {
     const page = 'docs/operations/migration.md';
     const [old, fresh] = await Host.at(t, 1, 11);

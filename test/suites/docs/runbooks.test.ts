@@ -13,6 +13,7 @@ import {
   signCertificate,
 } from '../../../src/security/certificates/authority.ts';
 import { namespacesMissing } from '../../support/namespaces.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 import { allReady, Host } from './host.ts';
 import { blocksOf } from './page.ts';
 
@@ -58,7 +59,7 @@ t.test('the runbooks work as they are printed', options, async (t) => {
     );
   });
 
-  await t.test('the certificates have expired', async (t) => {
+  await t.test('the certificates have expired', nightlyOnly, async (t) => {
     const inDirectory = (name: string) =>
       readFileSync(join(first.home, 'dqlited-certs', name), 'utf8');
     const authority = { certificate: inDirectory('ca.crt'), key: inDirectory('ca.key') };
@@ -74,7 +75,7 @@ t.test('the runbooks work as they are printed', options, async (t) => {
     t.match(await others[1].type(notes()), /kept/);
   });
 
-  await t.test('the CA has expired', async (t) => {
+  await t.test('the CA has expired', nightlyOnly, async (t) => {
     const authority = await createAuthority(0.5);
     first.write('dqlited-certs/ca.crt', authority.certificate);
     first.write('dqlited-certs/ca.key', authority.key);
@@ -111,7 +112,7 @@ t.test('the runbooks work as they are printed', options, async (t) => {
     t.match(await first.type('ls /mnt/backup'), /^\w+\n$/, 'all members write the old archive');
   });
 
-  await t.test('a wrong DELETE from before the recovery', async (t) => {
+  await t.test('a wrong DELETE from before the recovery', nightlyOnly, async (t) => {
     const [commands, inPlace] = runbook('A wrong DELETE').map((block) =>
       block
         .replace(/--at "[^"]*"/, `--at ${moment}`)
@@ -131,7 +132,7 @@ t.test('the runbooks work as they are printed', options, async (t) => {
     t.match(await first.type(notes()), /kept/);
   });
 
-  await t.test('everything is lost', async (t) => {
+  await t.test('everything is lost', nightlyOnly, async (t) => {
     await first.expect(archived, /^kept/);
     const [clear, restore, rejoin] = runbook('Everything is lost');
     for (const host of hosts) await host.type(clear);

@@ -60,6 +60,8 @@ t.test('through a failover, a lost batch and a restore', options, async (t) => {
     const url = `dqlite://${cluster.addresses}/${database}?exactlyOnce=true`;
     const all = await Promise.all(Array.from({ length: clients }, () => connect(url)));
     t.teardown(() => Promise.all(all.map((handle) => handle.close())));
+    // A server's first transaction holds the lock while its thread loads the engine and the module.
+    for (const handle of all) await handle.exec('PRAGMA busy_timeout = 120000');
     return all;
   };
   let handles = await connectAll('app');

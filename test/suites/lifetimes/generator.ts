@@ -61,15 +61,15 @@ export class Generator {
     this.#erasures = new Erasures(world);
   }
 
-  /** Runs rounds of steps. Each round has as many sweeps as members, the last one at its end. */
-  async run(rounds: number): Promise<void> {
+  /** Runs rounds of steps. The last sweep of each round is at its end. */
+  async run(rounds: number, sweepsPerRound: number): Promise<void> {
     const { model, random, site } = this.#world;
     for (const name of names) await this.#create(name);
     const [start, first] = [await timeBetweenWrites(), model.current];
     await Promise.all(names.map((name) => startFollowing(site, name)));
     for (let round = 0; round < rounds; round++) {
       const left = [...this.#steps];
-      for (let sweeps = site.cluster.nodes.length; sweeps > 0; sweeps--) {
+      for (let sweeps = sweepsPerRound; sweeps > 0; sweeps--) {
         for (let count = Math.ceil(left.length / sweeps); count > 0; count--) {
           await left.splice(random.int(0, left.length - 1), 1)[0]();
         }

@@ -14,6 +14,7 @@ t.setTimeout(4 * 3_600_000);
 const executable = textSetting('LIFETIME_PROGRAM', program);
 const seeds = numberSetting('LIFETIME_SEEDS', { short: 1, full: 1, nightly: 5 });
 const rounds = numberSetting('LIFETIME_ROUNDS', { short: 1, full: 1, nightly: 3 });
+const sweeps = numberSetting('LIFETIME_SWEEPS', { short: 1, full: 1, nightly: 3 });
 
 for (let seed = testSeed; seed < testSeed + seeds; seed++) {
   t.test(`no answer holds a predecessor's value or a deleted row, with seed ${seed}`, async (t) => {
@@ -21,7 +22,7 @@ for (let seed = testSeed; seed < testSeed + seeds; seed++) {
     const clients = new Clients(world);
     const sweeper = new Sweeper(world);
     t.teardown(() => clients.close());
-    await new Generator(world, clients, sweeper).run(rounds).catch((error) => t.error(error));
+    await new Generator(world, clients, sweeper).run(rounds, sweeps).catch((error) => t.error(error));
 
     for (const [kind, places] of Object.entries(world.findings)) {
       for (const [place, example] of Object.entries(places))

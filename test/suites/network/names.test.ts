@@ -2,7 +2,7 @@
 
 import t from 'tap';
 import { program } from '../../support/daemon.ts';
-import { hostNumbers, ipOf, library, needsSite, Site } from './site.ts';
+import { hostNumbers, ipOf, library, needsSite, nightlySite, Site } from './site.ts';
 
 t.setTimeout(1800_000);
 
@@ -10,7 +10,7 @@ const next = (n: number) => (n % 3) + 1;
 
 t.test(
   'servers and clients with TLS survive an IPv6 record on which nobody listens',
-  needsSite,
+  nightlySite,
   async (t) => {
     const site = await Site.open(t, { tls: true, families: [4, 6] });
     site.zone.families = [4];
@@ -24,7 +24,7 @@ t.test(
   },
 );
 
-t.test('a server waits for its own name, up to a limit', needsSite, async (t) => {
+t.test('a server waits for its own name, up to a limit', nightlySite, async (t) => {
   const site = await Site.open(t, { oneName: true });
   site.start(1);
   site.start(2);
@@ -59,7 +59,7 @@ t.test('a server waits for its own name, up to a limit', needsSite, async (t) =>
 
 t.test(
   'a server whose name is loopback names the flag, and stays on loopback',
-  needsSite,
+  nightlySite,
   async (t) => {
     const site = await Site.open(t, { bindsName: true });
     await site.publish();
@@ -127,7 +127,7 @@ t.test('names that DNS never answers hold up nothing', needsSite, async (t) => {
   );
 });
 
-t.test('one name stands for all servers', needsSite, async (t) => {
+t.test('one name stands for all servers', nightlySite, async (t) => {
   const site = await Site.open(t, { oneName: true, families: [4, 6] });
   await site.form();
   await site.kill(3);
@@ -155,21 +155,28 @@ t.test('one name stands for all servers', needsSite, async (t) => {
   });
 });
 
-t.test('followers and commands work while the first name server is down', needsSite, async (t) => {
-  const site = await Site.open(t, { bindsName: true });
-  await site.form();
-  await site.setDns({ isSilent: true, server: ipOf(4, hostNumbers.firstNameServer) });
-  await site.work(25);
-  await site.untilWritable();
-  t.match(await site.run(0, program, 'sql', '--servers', site.list.join(), 'app', 'SELECT 6 * 7'), {
-    code: 0,
-    output: /42/,
-  });
-});
+t.test(
+  'followers and commands work while the first name server is down',
+  nightlySite,
+  async (t) => {
+    const site = await Site.open(t, { bindsName: true });
+    await site.form();
+    await site.setDns({ isSilent: true, server: ipOf(4, hostNumbers.firstNameServer) });
+    await site.work(25);
+    await site.untilWritable();
+    t.match(
+      await site.run(0, program, 'sql', '--servers', site.list.join(), 'app', 'SELECT 6 * 7'),
+      {
+        code: 0,
+        output: /42/,
+      },
+    );
+  },
+);
 
 t.test(
   'followers elect a leader without DNS after one of them was renumbered',
-  needsSite,
+  nightlySite,
   async (t) => {
     const site = await Site.open(t);
     await site.form();
@@ -188,7 +195,7 @@ t.test(
   },
 );
 
-t.test('a cluster forms from aliases that also have a dead address', needsSite, async (t) => {
+t.test('a cluster forms from aliases that also have a dead address', nightlySite, async (t) => {
   const site = await Site.open(t);
   site.zone.dead = hostNumbers.refuses;
   await site.publish();

@@ -11,6 +11,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { directoryUntilExit, program } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
+import { nightlyOnly } from '../../support/settings.ts';
 import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 
@@ -29,6 +30,9 @@ export const needsSite = {
   ),
   timeout: 600_000,
 };
+
+/** Like `needsSite`, for a test that only the nightly run includes. */
+export const nightlySite = { ...needsSite, skip: nightlyOnly.skip || needsSite.skip };
 
 /** The last parts of special addresses. The resolver sorts those from 240 up first. */
 export const hostNumbers = { firstNameServer: 53, secondNameServer: 54, refuses: 241, silent: 242 };

@@ -14,7 +14,7 @@ import {
 } from '../../support/daemon.ts';
 import { outside } from '../../support/outside.ts';
 import { lastingPort, startServer } from '../../support/server-process.ts';
-import { textSetting } from '../../support/settings.ts';
+import { nightlyOnly, textSetting } from '../../support/settings.ts';
 import { until } from '../../support/until.ts';
 
 t.setTimeout(300_000);
@@ -104,8 +104,11 @@ t.test('a directory has one server, whichever of them can call flock', laptop, a
   await t.rejects(startOnLaptop(t, directory, port), inUse);
 });
 
-t.test('an embedded server and a test cluster work', laptop, async (t) => {
-  const program = `
+t.test(
+  'an embedded server and a test cluster work',
+  { skip: nightlyOnly.skip || laptop.skip },
+  async (t) => {
+    const program = `
     import { startServer } from 'dqlited/server';
     import { startTestCluster } from 'dqlited/testing';
     const [address, dataDir, longQuery] = process.argv.slice(1);
@@ -125,16 +128,17 @@ t.test('an embedded server and a test cluster work', laptop, async (t) => {
     console.log(await database.query('SELECT answer FROM t').first());
     database.close();
     await cluster.stop();`;
-  const given = [`127.0.0.1:${await lastingPort()}`, await temporaryDirectory(t), longQuery];
+    const given = [`127.0.0.1:${await lastingPort()}`, await temporaryDirectory(t), longQuery];
 
-  t.strictSame(runOnLaptop('--input-type=module', '--eval', program, ...given), {
-    status: 0,
-    stderr: '',
-    stdout: '{ count: 2000000 }\n{ count: 2000000 }\n{ answer: 42 }\n',
-  });
-});
+    t.strictSame(runOnLaptop('--input-type=module', '--eval', program, ...given), {
+      status: 0,
+      stderr: '',
+      stdout: '{ count: 2000000 }\n{ count: 2000000 }\n{ answer: 42 }\n',
+    });
+  },
+);
 
-t.test('an embedded server starts whatever flags its application has', async (t) => {
+t.test('an embedded server starts whatever flags its application has', nightlyOnly, async (t) => {
   const dir = await temporaryDirectory(t);
   const preload = join(dir, 'preload.cjs');
   const refusal = "if (!require('node:worker_threads').isMainThread) throw new Error('a thread');";

@@ -10,6 +10,7 @@ import { ServerList } from '../../../src/wire/leader.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { temporaryDirectory } from '../../support/daemon.ts';
 import { sqlite } from '../../support/native-sqlite.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { steadyCluster } from '../../support/steady-clock.ts';
 import { until } from '../../support/until.ts';
 
@@ -80,7 +81,7 @@ const damaged = {
   endless: withEndlessSchema(),
 };
 
-for (const [name, bytes] of Object.entries(damaged)) {
+for (const [name, bytes] of sampleOf('CORRUPTIONS', Object.entries(damaged), 1)) {
   t.test(name, async (t) => {
     const isSame = (copy) => Buffer.from(copy).subarray(100).equals(bytes.subarray(100));
     const download = async (of) => (await http(`v1/namespaces/${of}/file`)).arrayBuffer();

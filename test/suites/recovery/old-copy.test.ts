@@ -13,6 +13,7 @@ import { dqlited } from '../../support/command-line.ts';
 import { program, temporaryDirectory } from '../../support/daemon.ts';
 import { followAdvice } from '../../support/follow-advice.ts';
 import { Listed, untilThreeVoters } from '../../support/listed.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { suspend } from '../../support/suspend.ts';
 import { until } from '../../support/until.ts';
 
@@ -143,7 +144,7 @@ const forks: Record<string, Fork> = {
   },
 };
 
-for (const [name, fork] of Object.entries(forks)) {
+for (const [name, fork] of sampleOf('FORKS', Object.entries(forks), 1)) {
   const title = `a server that meets ${name} sets its files aside, and gets the data anew`;
   t.test(title, async (t) => {
     const { a, b, servers } = await forked(t, fork);

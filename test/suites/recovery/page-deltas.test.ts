@@ -10,6 +10,7 @@ import { collect, content, storeOn } from '../../storage/store-support.ts';
 import { dqlited } from '../../support/command-line.ts';
 import { databaseFor } from '../../support/database.ts';
 import { dumpHash } from '../../support/dump-hash.ts';
+import { sampleOf } from '../../support/settings.ts';
 import { type Node, TestCluster } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 
@@ -68,7 +69,7 @@ async function corrupt({ directory }: Node): Promise<void> {
   await store.close();
 }
 
-for (const culprit of ['a follower', 'the leader']) {
+for (const culprit of sampleOf('WRONG_BASES', ['a follower', 'the leader'], 1)) {
   t.test(`a wrong base on ${culprit} is repaired, and no write is lost`, async (t) => {
     const cluster = await TestCluster.of(t, 3, flags);
     const database = await open(t, cluster);

@@ -12,6 +12,7 @@ import { daemonCommand, program, temporaryDirectory } from '../../support/daemon
 import { sqlite } from '../../support/native-sqlite.ts';
 import { isolatedNetworks } from '../../support/networks.ts';
 import { lastingPort, startServer } from '../../support/server-process.ts';
+import { isNightly, nightlyOnly } from '../../support/settings.ts';
 import type { Node } from '../../support/test-cluster.ts';
 import { until } from '../../support/until.ts';
 import { needsHaproxy, runIn, startBalancer } from './load-balancer.ts';
@@ -27,10 +28,10 @@ function takingServers(command: Command, path: readonly string[] = []): string[]
 t.test('every command works through a tunnel to a follower', needsHaproxy, async (t) => {
   const directory = await temporaryDirectory(t);
   const archive = join(directory, 'archive');
-  const { ca, certificates, cluster, flags, ops } = await secureCluster(t, [
-    '--backup-to',
-    archive,
-  ]);
+  const { ca, certificates, cluster, flags, ops } = await secureCluster(
+    t,
+    isNightly ? ['--backup-to', archive] : [],
+  );
   const leader = await cluster.leader();
   const [follower, other] = cluster.nodes.filter((node) => node !== leader) as [Node, Node];
   const [network = ''] = await isolatedNetworks(t, ['10.0.0.9']);
@@ -70,6 +71,14 @@ t.test('every command works through a tunnel to a follower', needsHaproxy, async
     );
     return String(stdout);
   };
+  const checkOtherCluster = async () => {
+    const list = ['database', 'list', '--json', '--servers', leader.address, '--tls-dir', ops];
+    t.strictSame(
+      JSON.parse((await runIn(network, [program, ...list])).stdout),
+      [],
+      'the other cluster is untouched',
+    );
+  };
 
   await check('sql', ['app', "CREATE TABLE t (v); INSERT INTO t VALUES ('first')"]);
   await check('status', [], `${leader.address} leads`);
@@ -77,6 +86,11 @@ t.test('every command works through a tunnel to a follower', needsHaproxy, async
   await check('cluster weight', [String(other.id), '7']);
   await check('cluster describe', [other.address], /weight\W+7/);
   t.equal((await describeServer(other.address, undefined, cluster.dial)).weight, 7n);
+  // The commands so far have reached the leader, the follower itself and a hidden member.
+  if (!isNightly) {
+    t.pass('the other commands', nightlyOnly);
+    return checkOtherCluster();
+  }
 
   await check('dump', ['app', 'app.db']);
   await check('import', ['imported', 'app.db']);
@@ -186,10 +200,5 @@ t.test('every command works through a tunnel to a follower', needsHaproxy, async
     await createProgram({ in: stream, out: stream, err: stream, environment: {} }, ''),
   );
   t.strictSame([...tried].sort(), all.sort(), `all ${all.length} commands were tried`);
-  const list = ['database', 'list', '--json', '--servers', leader.address, '--tls-dir', ops];
-  t.strictSame(
-    JSON.parse((await runIn(network, [program, ...list])).stdout),
-    [],
-    'the other cluster is untouched',
-  );
+  await checkOtherCluster();
 });

@@ -7,7 +7,7 @@ import { parseToken } from '../../../src/security/certificates/token.ts';
 import { auditOf } from '../../support/audit.ts';
 import { daemonFor, program, temporaryDirectory } from '../../support/daemon.ts';
 import { isolatedNetworks } from '../../support/networks.ts';
-import { sampleOf } from '../../support/settings.ts';
+import { nightlyOnly, sampleOf } from '../../support/settings.ts';
 import { TestCluster } from '../../support/test-cluster.ts';
 import { goReport, pythonReport } from '../interop/reports.ts';
 import { shellSession } from '../interop/shell-session.ts';
@@ -58,7 +58,8 @@ async function checkDrivers(t: Test, network: string, more: string[]) {
   for (const check of sampleOf('RELAYED_DRIVERS', checks, 1)) await check();
 }
 
-t.test('drivers work behind a load balancer', needsHaproxy, async (t) => {
+const withoutTls = { skip: nightlyOnly.skip || needsHaproxy.skip };
+t.test('drivers work behind a load balancer', withoutTls, async (t) => {
   const network = await behindBalancer(
     t,
     await TestCluster.of(t, 3, ['--client-address', address]),
@@ -71,7 +72,7 @@ t.test('they also do with TLS and an access file', needsHaproxy, async (t) => {
   const network = await behindBalancer(t, cluster, ca);
   await checkDrivers(t, network, [ops]);
 
-  const withShell = { skip: shellProgram().missing ?? false };
+  const withShell = { skip: nightlyOnly.skip || (shellProgram().missing ?? false) };
   await t.test('the dqlite shell', withShell, async (t) => {
     const directory = await temporaryDirectory(t);
     const secure = ['dqlite', '--cert', join(ops, 'tls.crt'), '--key', join(ops, 'tls.key')];
@@ -106,7 +107,7 @@ t.test('they also do with TLS and an access file', needsHaproxy, async (t) => {
     t.equal(auditOf(cluster.at(token.address).process.log(), 'server invited').length, 1);
   });
 
-  await t.test('the TypeScript client', async (t) => {
+  await t.test('the TypeScript client', nightlyOnly, async (t) => {
     for (const name of ['session-state', 'queries', 'client']) {
       const url = `TEST_DATABASE_URL=dqlite://${address}/${name}?tls=${ops}`;
       const line = ['env', url, process.execPath, compiledPath(`test/client/${name}.test.ts`)];

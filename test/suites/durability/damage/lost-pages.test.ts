@@ -8,7 +8,7 @@ import t from 'tap';
 import { dataFingerprintStep } from '../../../../src/protocol/report.ts';
 import { dqlited } from '../../../support/command-line.ts';
 import { sqlite } from '../../../support/native-sqlite.ts';
-import { numberSetting } from '../../../support/settings.ts';
+import { numberSetting, sampleOf } from '../../../support/settings.ts';
 import { until } from '../../../support/until.ts';
 import { ask } from '../../../support/web-client.ts';
 import { fillAndCompact, filledOnce, flip, named, sql } from './single-server.ts';
@@ -65,7 +65,7 @@ async function afterLoss(t, text: string) {
   return { address, command, port, root, server, start };
 }
 
-for (const [page, text] of Object.entries(pages)) {
+for (const [page, text] of sampleOf('LOST_PAGES', Object.entries(pages), 1)) {
   await t.test(`${page} is lost`, async (t) => {
     const { address, command, port, root, server, start } = await afterLoss(t, text);
     const dumped = join(root, 'logs.db');
