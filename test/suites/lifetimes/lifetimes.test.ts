@@ -22,7 +22,9 @@ for (let seed = testSeed; seed < testSeed + seeds; seed++) {
     const clients = new Clients(world);
     const sweeper = new Sweeper(world);
     t.teardown(() => clients.close());
-    await new Generator(world, clients, sweeper).run(rounds, sweeps).catch((error) => t.error(error));
+    await new Generator(world, clients, sweeper)
+      .run(rounds, sweeps)
+      .catch((error) => t.error(error));
 
     for (const [kind, places] of Object.entries(world.findings)) {
       for (const [place, example] of Object.entries(places))
