@@ -21,20 +21,36 @@ export function shopSize(orders: number, agingInserts: number): ShopSize {
   return { orders, customers: Math.ceil(orders / 20), agingInserts };
 }
 
+/** C dqlite sends each transaction as one log entry, so the orders arrive in parts. */
+const ordersPerInsert = 20_000;
+
+/** Returns the statements that create the shop database in SQLite. */
+export function shopInSqlite({ agingInserts, customers, orders }: ShopSize): string[] {
+  const counting = (first: number, count: number): string =>
+    `WITH RECURSIVE n (i) AS (SELECT ${first} UNION ALL SELECT i + 1 FROM n LIMIT ${count})`;
+  const insertOrders = (after: number, count: number): string[] =>
+    Array.from({ length: Math.ceil(count / ordersPerInsert) }, (_, part) => {
+      const done = part * ordersPerInsert;
+      return `${counting(after + done + 1, Math.min(ordersPerInsert, count - done))}
+        INSERT INTO orders SELECT i, hex(randomblob(16)), 1 + abs(random() % ${customers}), ${opened} + i,
+        abs(random() % 100000), hex(randomblob(30)) FROM n;`;
+    });
+  return [
+    'CREATE TABLE customers (id INTEGER PRIMARY KEY, name TEXT, region INT);',
+    'CREATE TABLE orders (id INTEGER PRIMARY KEY, ref TEXT, customer INT, created INT, total INT, note TEXT);',
+    `${counting(1, customers)} INSERT INTO customers SELECT i, 'customer ' || i, i % 50 FROM n;`,
+    ...insertOrders(0, orders),
+    indexes,
+    ...insertOrders(orders, agingInserts),
+  ];
+}
+
 /** Returns the path of the shop database as an SQLite file, which is kept for later runs. */
-export function shopFile(directory: string, { agingInserts, customers, orders }: ShopSize): string {
-  const file = join(directory, `shop-${orders}-${agingInserts}.db`);
+export function shopFile(directory: string, size: ShopSize): string {
+  const file = join(directory, `shop-${size.orders}-${size.agingInserts}.db`);
   if (existsSync(file)) return file;
-  const insertOrders = (first: number, last: number): string =>
-    `INSERT INTO orders SELECT value, hex(randomblob(16)), 1 + abs(random() % ${customers}), ${opened} + value,
-      abs(random() % 100000), hex(randomblob(30)) FROM generate_series(${first}, ${last});`;
   const sql = `PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF; PRAGMA cache_size = -262144;
-    CREATE TABLE customers (id INTEGER PRIMARY KEY, name TEXT, region INT);
-    CREATE TABLE orders (id INTEGER PRIMARY KEY, ref TEXT, customer INT, created INT, total INT, note TEXT);
-    INSERT INTO customers SELECT value, 'customer ' || value, value % 50 FROM generate_series(1, ${customers});
-    ${insertOrders(1, orders)}
-    ${indexes}
-    ${insertOrders(orders + 1, orders + agingInserts)}`;
+    ${shopInSqlite(size).join('\n')}`;
   const unfinished = `${file}.tmp`;
   rmSync(unfinished, { force: true });
   execFileSync('sqlite3', [unfinished, sql]);

@@ -11,11 +11,11 @@ import { shopFile, shopSize } from './database.ts';
 import { hardwareKinds, type Probe, probeTable, verifyDelays } from './hardware.ts';
 import { type Sample, type Setup, Shop } from './measure.ts';
 import { errorsOf, shopTable } from './report.ts';
-import { dqlitedSystem, postgresSystem, rqliteSystem, type System } from './systems.ts';
+import { cSystem, dqlitedSystem, postgresSystem, rqliteSystem, type System } from './systems.ts';
 import { cellOf, type ShopCell } from './workloads.ts';
 
 export const shopParts = ['speed', 'bytes'] as const;
-export const shopSystems = ['dqlited', 'control', 'postgres', 'rqlite'] as const;
+export const shopSystems = ['dqlited', 'control', 'postgres', 'c-dqlite', 'rqlite'] as const;
 
 export interface ShopOptions {
   readonly parts: readonly (typeof shopParts)[number][];
@@ -84,6 +84,7 @@ async function builtSystems({ before, systems }: ShopOptions): Promise<System[]>
   buildAddon(join(root, 'native-aio'), log);
   const [first, ...others] = systems.map((name) => {
     if (name === 'postgres') return postgresSystem();
+    if (name === 'c-dqlite') return cSystem();
     return name === 'rqlite' ? rqliteSystem() : dqlitedSystem(name);
   });
   const earlier = before === undefined ? [] : [dqlitedSystem('before', checkoutOf(before))];

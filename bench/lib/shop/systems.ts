@@ -1,13 +1,16 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
+import { DatabaseConnection } from '../../../src/client/internal.ts';
+import { connectTo } from '../../../src/runtime/native/endpoints.ts';
+import { connectToLeader, ServerList } from '../../../src/wire/leader.ts';
 import { program } from '../../../test/support/daemon.ts';
 import { type Contestant, dqliteServers, type RunningCluster } from '../systems/contestant.ts';
 import { importFile } from '../systems/import.ts';
-import { ourKind } from '../systems/kinds.ts';
+import { cKind, ourKind } from '../systems/kinds.ts';
 import { postgres } from '../systems/postgres.ts';
 import { rqlite } from '../systems/rqlite.ts';
-import { type ShopSize, shopInPostgres } from './database.ts';
+import { type ShopSize, shopInPostgres, shopInSqlite } from './database.ts';
 
 /** What a cluster's leader has counted since it started. */
 export interface Counters {
@@ -60,8 +63,33 @@ export function dqlitedSystem(name: string, checkout?: string): System {
         snapshots: metric('dqlited_snapshot_duration_seconds_count'),
       };
     },
-    dataBytes: async (cluster) =>
-      Number(/\d+/.exec((await run(cluster, 'sql', 'bench', sizeQuery)).stdout)?.[0]),
+    dataBytes: (cluster) => sqliteBytes(command, cluster),
+  };
+}
+
+/** The system's C dqlite, which is filled through SQL. Timing its failover would need `/readyz`. */
+export function cSystem(): System {
+  // Longer timeouts keep the leader in office while it builds an index.
+  const kind = cKind(undefined, ['latency=2000']);
+  const open = async ({ addresses }: RunningCluster): Promise<DatabaseConnection> => {
+    const leader = await connectToLeader(new ServerList(addresses, connectTo), undefined);
+    return DatabaseConnection.open(leader, 'bench');
+  };
+  return {
+    name: kind.name,
+    hasTransactions: true,
+    failsOver: false,
+    contestant: () => dqliteServers(kind.name, kind),
+    async fill(cluster, _file, size) {
+      const connection = await open(cluster);
+      const inMemory = ['PRAGMA cache_size = -262144', 'PRAGMA temp_store = MEMORY'];
+      for (const statement of [...inMemory, ...shopInSqlite(size)]) {
+        await connection.exec(statement, []);
+      }
+      connection.close();
+    },
+    counters: async () => ({}),
+    dataBytes: (cluster) => sqliteBytes(program, cluster),
   };
 }
 
@@ -115,6 +143,11 @@ export function rqliteSystem(): System {
       return JSON.parse(await askLeader(cluster, path)).results[0].values[0][0];
     },
   };
+}
+
+async function sqliteBytes(command: string, { addresses }: RunningCluster): Promise<number> {
+  const args = ['sql', 'bench', sizeQuery, '--servers', addresses.join()];
+  return Number(/\d+/.exec((await promisify(execFile)(command, args)).stdout)?.[0]);
 }
 
 async function askLeader(cluster: RunningCluster, path: string): Promise<string> {

@@ -111,8 +111,9 @@ export function tlsFlags(certificates: string): string[] {
  * Returns the `Kind` for C dqlite servers.
  * @param directory a directory that contains a build of the C dqlite library to use instead of the
  * system's
+ * @param options settings other than the defaults, as in `CNodeOptions`
  */
-export function cKind(directory?: string): Kind {
+export function cKind(directory?: string, options: readonly string[] = []): Kind {
   const missing = cNodeMissing();
   if (missing !== undefined) throw new Error(missing);
   if (directory !== undefined && !existsSync(join(directory, cLibrary))) {
@@ -122,7 +123,7 @@ export function cKind(directory?: string): Kind {
     name: `C ${cLibraryVersion(directory)}`,
     isOurs: false,
     commandOf({ first: _, ...place }) {
-      const command = cNodeCommand(place);
+      const command = cNodeCommand({ ...place, options });
       return directory === undefined
         ? command
         : { ...command, environment: { LD_LIBRARY_PATH: directory } };
