@@ -93,7 +93,7 @@ export const archiveBugs: Readonly<Record<string, ArchiveBug>> = {
     ],
     why: 'a restore ends at the first time from the future',
     test: 'simulation',
-    seed: 10,
+    seed: 16,
     fails: /was restored up to entry/,
   },
 };

@@ -44,8 +44,8 @@ export const testedBugs: Readonly<Record<string, TestedBug>> = {
       { find: '    this.#isPinned = true;\n', replace: '' },
     ],
     why: 'a transaction on the thread finds pages of later writes',
-    test: 'gateway/sql-threads.test.ts',
-    fails: 'a transaction on an SQL thread sees one version while others write',
+    test: 'gateway/stopped-in-step.test.ts',
+    fails: 'BEGIN CONCURRENT keeps its snapshot when a read stops at once',
   },
   'a transfer overtakes what was proposed before it': {
     file: 'src/replica/proposals.ts',

@@ -103,9 +103,9 @@ function tests(t: Test, otherEngine: boolean): void {
     // The first rows fill several messages and are sent. The search for the last row is then slow.
     const rows = await client.query(
       `WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 9000)
-       SELECT i, '${'x'.repeat(2000)}' FROM n WHERE i <= 100 OR i = 9000`,
+       SELECT i, printf('%.*c', 100000, 'x') FROM n WHERE i <= 20 OR i = 9000`,
     );
-    const first = Array.from({ length: 100 }, (_, i) => i + 1);
+    const first = Array.from({ length: 20 }, (_, i) => i + 1);
     t.same(
       rows.split(' ').map((row) => Number(row.split('|')[0])),
       [...first, 9000],
