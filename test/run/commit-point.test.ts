@@ -63,12 +63,12 @@ for (const [index, [name, driver]] of sampleOf('DRIVERS', Object.entries(drivers
       await app.run('DETACH local');
     });
 
-    await leaves('a rollback commits nothing', 'other', async () => {
-      // Any commit, even of unchanged pages, would make this reader's snapshot too old to write.
-      await sql.exec('BEGIN');
-      await sql.query('SELECT * FROM t');
-      await app.run('BEGIN', 'INSERT INTO t VALUES (randomblob(200000))', 'ROLLBACK');
-      await sql.exec("INSERT INTO t VALUES ('other')").finally(() => sql.exec('COMMIT'));
+    await leaves('a rollback commits nothing', 'large', async (t) => {
+      await sql.exec('INSERT INTO t VALUES (randomblob(200000))');
+      // Any commit changes this number, even one of the old pages that the rollback writes back.
+      const version = await sql.query('PRAGMA data_version');
+      await app.run('BEGIN', 'UPDATE t SET v = randomblob(200000)', 'ROLLBACK');
+      t.strictSame(await sql.query('PRAGMA data_version'), version);
     });
 
     await leaves('a savepoint is undone after a cache spill', 'kept', async () => {
