@@ -65,7 +65,7 @@ for (const [index, [name, driver]] of sampleOf('DRIVERS', Object.entries(drivers
 
     await leaves('a rollback commits nothing', 'large', async (t) => {
       await sql.exec('INSERT INTO t VALUES (randomblob(200000))');
-      // Any commit changes this number, even one of the old pages that the rollback writes back.
+      // The version changes with any commit, even if the rollback has restored every page.
       const version = await sql.query('PRAGMA data_version');
       await app.run('BEGIN', 'UPDATE t SET v = randomblob(200000)', 'ROLLBACK');
       t.strictSame(await sql.query('PRAGMA data_version'), version);

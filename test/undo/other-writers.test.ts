@@ -268,7 +268,7 @@ t.test('other clients write while the rows are uploaded', async (t) => {
   }
 });
 
-t.test('the upload goes on while another client holds the write lock', async (t) => {
+t.test('the upload continues while another client holds the write lock', async (t) => {
   const setup = `CREATE TABLE t (id INTEGER PRIMARY KEY, v);
     INSERT INTO t SELECT value, zeroblob(500) FROM generate_series(1, 500)`;
   const id = await mistaken('held', setup, 'DELETE FROM t');

@@ -21,7 +21,7 @@ const server = await authority.issue('server', true);
 const client = await authority.issue('shop', false);
 const dial = dialWithTls(dialWithNode, client.texts);
 const tlsFlags = [...server.flags, '--statement-timeout', '5000', '--sql-threads', '0'];
-/** The first test switches it to TLS. */
+/** Starts in plain text. The first test switches it to TLS. */
 const cluster = await TestCluster.of(t, 3);
 
 /** Performs a rolling restart under load with these flags. */
